@@ -143,7 +143,7 @@ impl Machine for Engine {
             Proposal::Command(command) => Encoded::Item(log::encode_command(command)),
             Proposal::BecomeLeader(claim) => Encoded::Entry(log::encode(&Entry {
                 // Every replica can apply the first level. The level of the group does not fall by this.
-                level: levels::RELEASE_0_1_0,
+                level: levels::FIRST,
                 body: Body::BecomeLeader(claim.clone()),
             })),
         }
@@ -221,7 +221,7 @@ impl Machine for Engine {
         let group = rows.get(&keys::encode(&Key::Partition));
         let group = group.map_err(|fault| Fault(fault.to_string()))?;
         let level = group.and_then(|row| row.first().copied());
-        let level = level.map_or(levels::RELEASE_0_1_0, |level| FeatureLevel(level.into()));
+        let level = level.map_or(levels::FIRST, |level| FeatureLevel(level.into()));
         if level > levels::NEWEST {
             return Err(Fault(format!(
                 "its data has feature level {level}, and this release, {}, knows only levels up to {}; start the newer release again",

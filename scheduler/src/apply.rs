@@ -49,7 +49,9 @@ pub fn apply<R: Rows>(
     let stored = rows.partition()?.unwrap_or_default();
     let mut partition = stored.clone();
     partition.level = partition.level.max(entry.level);
-    if stored.level < levels::RELEASE_0_5_0 && partition.level >= levels::RELEASE_0_5_0 {
+    if stored.level < levels::DELAYED_REQUEST_INDEX
+        && partition.level >= levels::DELAYED_REQUEST_INDEX
+    {
         outgoing::delayed::begin_to_index(rows)?;
     }
     match &entry.body {

@@ -293,7 +293,7 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
 
     pub fn store_run(&mut self, run: impl Into<Arc<Run>>) {
         let mut run = run.into();
-        if self.level >= levels::RELEASE_0_2_0 && run.has_outdated_marks() {
+        if self.level >= levels::RETRYING_INDEX && run.has_outdated_marks() {
             Arc::make_mut(&mut run).mark_failing(self.now);
         }
         self.put(Key::Run(run.id.clone()), Row::Run(run));
@@ -333,13 +333,13 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
 
     fn store_finished(&mut self, run: Run, end: End) {
         let kept_for_parent =
-            self.level >= levels::RELEASE_0_2_0 && run.is_undone_with_parent(&end);
+            self.level >= levels::COMPLETED_CHILDREN_UNDONE && run.is_undone_with_parent(&end);
         let has_function = run.entity.is_none();
         let is_whole = has_function && run.folded.first_row == Seq(0);
         let keeps_fold = has_function
             && !is_whole
             && !matches!(end, End::Completed(_))
-            && self.level >= levels::RELEASE_0_4_0;
+            && self.level >= levels::RESTARTS_FROM_FOLD;
         if kept_for_parent {
             self.keep_for_parent(&run);
         } else if !keeps_fold || run.undos.is_empty() {
@@ -347,7 +347,7 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
                 self.delete(Key::Journal(run.id.clone(), run.generation, *seq));
             }
         }
-        // A run that began below level `RELEASE_0_1_1` only remembers when it times out.
+        // A run that began below level `TIMEOUT_REMEMBERED` only remembers when it times out.
         let since_start = |due: Timestamp| due.since(run.started);
         let timeout = run.timeout.or(run.due.map(since_start));
 
@@ -370,7 +370,7 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
             digest: run.digest,
             value_digest: run.value_digest,
             started: run.started,
-            timeout: timeout.filter(|_| self.level >= levels::RELEASE_0_1_1),
+            timeout: timeout.filter(|_| self.level >= levels::TIMEOUT_REMEMBERED),
             ended: self.now,
             jumped: self.now.since(self.steady_now),
             kept_longer: Millis(0),
@@ -389,7 +389,7 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
             parent: run.parent,
             parent_run: run.parent_run,
             restart: Some(restart)
-                .filter(|_| (is_whole || keeps_fold) && self.level >= levels::RELEASE_0_1_1),
+                .filter(|_| (is_whole || keeps_fold) && self.level >= levels::RESTARTS),
             order: run.order,
             merged_starts: run.merged_starts,
             kept_for_parent,
@@ -400,7 +400,7 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
     }
 
     fn count_end(&mut self, workflow: &Name, end: &End) -> Result<(), Fault> {
-        if self.level >= levels::RELEASE_0_3_0 {
+        if self.level >= levels::ENDED_RUNS_COUNTED {
             let minute = minute_of_day(self.now);
             let runs = EndedRuns::with_end(self.ended_runs(minute, workflow)?, end, self.now);
             self.put(

@@ -163,12 +163,12 @@ impl RunAction {
     #[rustfmt::skip]
     fn row(self) -> (&'static str, Option<CallKind>, Growth, FeatureLevel) {
         match self {
-            Self::Cancel => ("cancel", Some(CallKind::Cancel), Growth::Relief, levels::RELEASE_0_1_0),
-            Self::Terminate => ("terminate", Some(CallKind::Terminate), Growth::Relief, levels::RELEASE_0_1_0),
-            Self::Pause => ("pause", Some(CallKind::Pause), Growth::Relief, levels::RELEASE_0_1_0),
-            Self::Resume => ("resume", Some(CallKind::Resume), Growth::Change, levels::RELEASE_0_1_0),
+            Self::Cancel => ("cancel", Some(CallKind::Cancel), Growth::Relief, levels::FIRST),
+            Self::Terminate => ("terminate", Some(CallKind::Terminate), Growth::Relief, levels::FIRST),
+            Self::Pause => ("pause", Some(CallKind::Pause), Growth::Relief, levels::FIRST),
+            Self::Resume => ("resume", Some(CallKind::Resume), Growth::Change, levels::FIRST),
             // Nothing of the run may be remembered. Its ID cannot be used again, so a repeat has no effect anyway.
-            Self::Delete => ("delete", None, Growth::Relief, levels::RELEASE_0_2_0),
+            Self::Delete => ("delete", None, Growth::Relief, levels::DELETION_BY_HAND),
         }
     }
 

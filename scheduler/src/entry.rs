@@ -92,7 +92,7 @@ pub struct BecomeLeader {
     pub boot: Name,
     /// The lowest and the highest feature level that the node supports.
     pub levels: (FeatureLevel, FeatureLevel),
-    /// The median of a quorum's wall clocks. The group clock never goes back to it, and from level `RELEASE_0_2_0` on only the
+    /// The median of a quorum's wall clocks. The group clock never goes back to it, and from level `CLOCK_JUMPS` on only the
     /// first leader of an incarnation brings it forward to it. The others use `JumpClock`.
     pub anchor: Timestamp,
 }

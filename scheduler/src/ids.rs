@@ -388,7 +388,7 @@ impl RunId {
 }
 
 impl LimitName {
-    /// Whether nodes below `levels::RELEASE_0_2_0` accept the name.
+    /// Whether nodes below `levels::WIDE_NAMES` accept the name.
     pub fn is_plain(&self) -> bool {
         let symbols = Symbols::Listed("._-:@/*");
         check("limit name", &self.0, bounds::NAME_BYTES_MAX, symbols).is_ok()

@@ -110,7 +110,7 @@ fn count_failures<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &FinishedRun,
 ) -> Result<(), Fault> {
-    if context.level < levels::RELEASE_0_2_0 {
+    if context.level < levels::WORKFLOW_FAILURES_COUNTED {
         return Ok(());
     }
     let Some(mut workflow) = context.workflow(&run.workflow)? else {
@@ -392,7 +392,7 @@ pub fn workflow_end_key(run: &FinishedRun) -> Key {
 /// Deletes whichever of these two keys a run has.
 pub fn delete_end_key<R: Rows>(context: &mut ApplyContext<'_, R>, run: &FinishedRun) {
     context.delete(end_key(run));
-    if context.level >= levels::RELEASE_0_2_0 {
+    if context.level >= levels::RETENTION_PER_WORKFLOW {
         context.delete(workflow_end_key(run));
     }
 }

@@ -34,7 +34,7 @@ impl<R: Rows> ApplyContext<'_, R> {
         };
         fill(&mut row);
         run.next_seq.0 += 1;
-        if self.level >= levels::RELEASE_0_1_1 {
+        if self.level >= levels::JOURNAL_COUNTED {
             run.journal_bytes += large_payload::replayed_bytes(&row);
             if row.seen.is_none() {
                 run.last_delivery = row.delivery.unwrap_or(DeliveryNo(0));
@@ -57,7 +57,7 @@ impl<R: Rows> ApplyContext<'_, R> {
         });
         let signal_ticket = delivery
             .signal_ticket
-            .filter(|_| self.level >= levels::RELEASE_0_4_0);
+            .filter(|_| self.level >= levels::ORDER_OF_ARRIVAL);
         let row = self.append_journal(run, |row| {
             row.delivery = number;
             row.outcomes = delivery.outcomes;

@@ -1,13 +1,13 @@
 //! Feature levels: the replicated behaviour that all members of a partition support.
 //!
-//! Replicas of two releases apply the same log and must write the same rows. So every change to a
-//! row, a reply or a stored text gets a level here, and happens only once the partition has reached it:
-//! `context.level >= levels::RELEASE_0_1_1`. The leader raises the partition's level when every member
-//! supports the next one. From then on an older release refuses the partition's data; until then
-//! members can return to the older release. The meaning of a released level never changes.
+//! Replicas of two releases apply the same log and must write the same rows. So every change to a row, a reply or a stored
+//! text is a rule in this file, whose name says what it changes. It holds only once the partition has reached its level:
+//! `context.level >= levels::LATE_REPORTS`. The leader raises the partition's level when every member supports the next
+//! one. From then on an older release refuses the partition's data; until then members can return to the older release.
 //!
-//! Each release has one level, to which everything belongs that it changes. Numbers 2 and 3 were
-//! never released.
+//! Each release has one level, whose meaning never changes. Numbers 2 and 3 were never released. Only this file and tests
+//! name the levels of releases. What workers request, such as maps or folds, needs no rule of its own, because the protocol
+//! that they get follows from the level.
 //!
 //! These texts are stored, so they cannot be reworded without a new level:
 //! - notes, outcomes and reasons in the journal (`JournalRow`);
@@ -25,129 +25,298 @@
 
 use crate::ids::FeatureLevel;
 
-/// The level of release 0.1.0.
 pub const RELEASE_0_1_0: FeatureLevel = FeatureLevel(1);
-/// The level of release 0.1.1. From this level on:
-/// - calls are remembered for a day by key, kind and run;
-/// - sessions record their worker protocol, and runs the protocol that their journal needs;
-/// - a wait opens again if the workflow cannot read its answer;
-/// - people can settle steps;
-/// - the cluster has settings;
-/// - one command checks a bounded number of a limit's waiters;
-/// - the cluster has API keys, and records the changes that are made with them or with certificates;
-/// - attempts save values for later attempts (`SaveValue`);
-/// - schedules start runs (`ChangeSchedule`, `RunSchedule`);
-/// - a share of the new runs takes another version, and versions are retired;
-/// - runs move to another version, and finished runs keep what a restart from a step needs;
-/// - runs remember their time limit, and a restarted or resumed run has it again;
-/// - runs start child runs, get their results, and end them together with themselves;
-/// - runs have serial keys and priorities;
-/// - workflows withdraw what lost a race (`Withdraw`), and undo steps while they go on (`UndoTo`);
-/// - maps execute a step for many items;
-/// - runs fold their journals;
-/// - large payloads are stored in parts (`StorePart`);
-/// - limits with a key follow the declaration of their family (`TidyLimits`);
-/// - a drive goes on as long as its worker has more operations to send;
-/// - the row of a run says where the journal has the deliveries of its last reply, and does not repeat
-///   them;
-/// - journals describe the outputs that workflows expect from other workers;
-/// - runs remember the newest reports, so that a repeated one is recognized (`Reported::Duplicate`);
-/// - an undo whose outcome is unknown is not repeated before a person has decided;
-/// - the row of an Advance names deliveries to earlier drivers, if its own driver got none;
-/// - a driver that has continued with the output of an expired attempt can still report its other steps;
-/// - the payloads of a journal are counted, and a run pauses if they are too many;
-/// - a run that was paused for the size of its journal may use the same amount again after a resume;
-/// - a run is quarantined if its workflow folds again and again, and awaits nothing in between;
-/// - a version has the newest description of its input, even if a worker of another queue sends it;
-/// - the undos and probes of a run wait on the queue of its last driver, and not on that of its version;
-/// - the journal has the reason for which a run was resumed;
-/// - a paused run frees the places that its steps have at limits, unless a worker executes them, and so does one whose
-///   driver gets no further steps;
-/// - runs have warnings about attributes and views that were left out, such as a ninth attribute, and about signals
-///   that their functions cannot read;
-/// - a run that ends deletes the journals and inputs of its two oldest generations before this one, and retention
-///   deletes a run with many generations in several commands;
-/// - a limit that steps have closed opens if a person sets or removes it;
-/// - a slow limit that steps have closed fills its bucket at its full rate again, soon after it reopens;
-/// - a run that was paused before its start time waits for a worker only from the start time on;
-/// - a step that its worker returns before it has begun goes to another worker, whatever its certainty is;
-/// - an output that a person states for the number of a step that has ended does not settle the undo of this step;
-/// - a scheduled run that times out says how long it took since its start time, and not since the request;
-/// - calls that change the cluster are remembered for a day, and so are all starts with a key that have begun a
-///   run (`change_cluster_once`). For changes that no command makes, nodes request it (`RememberCall`).
 pub const RELEASE_0_1_1: FeatureLevel = FeatureLevel(4);
-/// The level of release 0.2.0. From this level on:
-/// - the group clock jumps by a command of its own (`JumpClock`), and its jumps make nothing older;
-/// - a child run that has completed undoes its steps if its parent does not complete;
-/// - a restarted run takes over the result of a child that a person has repaired;
-/// - a run whose journal does not fit the code of a worker goes to another one, and is quarantined only if there is none;
-/// - a child run whose workflow no worker has registered waits for one;
-/// - new runs withdraw what their functions drop after a race;
-/// - the report of a worker that was lost counts as long as no other attempt has begun;
-/// - a step that must not be repeated fails after the loss of its worker if its retry policy says so;
-/// - the outputs of the items of maps can be large;
-/// - runs have warnings about what their functions request after a cancellation;
-/// - a run restarts from what has failed, and keeps its other results;
-/// - workflows can have retention periods of their own, and people can delete runs;
-/// - an attempt whose condition is not met yet is no failure, and retry delays can be without jitter;
-/// - maps end with enough outputs or too many failures, and child runs have time limits;
-/// - waits accept failures as answers, and fail without heartbeats;
-/// - API keys can have the role `starter`, and the cluster can have a log filter for all nodes;
-/// - run ids, serial keys, and the names of limits, queues and attributes can be any printable text;
-/// - schedules are updated, have intervals with a first time, and fill the time of a run into its input;
-/// - after an outage, one command has all times of a schedule that are due;
-/// - workflows count their runs that fail in a row;
-/// - a step whose last attempt has panicked fails with `PANICKED`;
-/// - the journal of a new generation says how its run had failed;
-/// - runs remember since when a step fails and which step has let them fail, and those that are retrying have an index;
-/// - runs keep the failed attempts of their steps, and the generation before a restart.
 pub const RELEASE_0_2_0: FeatureLevel = FeatureLevel(5);
-/// The level of release 0.3.0. From this level on:
-/// - a run is quarantined as soon as only workers are left whose code does not fit its journal, and a run that moves to
-///   another version forgets these workers;
-/// - a run that ends has warnings about the signals that it has not read;
-/// - an attempt that has to stop keeps its places at limits until it has stopped (`StoppingAttempt`);
-/// - a run with many signals forgets the older ones, and retention deletes them in several commands;
-/// - the function of a run that times out learns it as it learns of a cancellation;
-/// - failed attempts keep their tracebacks, and the first three of a step stay;
-/// - runs are counted by the minute in which they end (`EndedRuns`);
-/// - limits can apply to the whole cluster (`LimitShare`), and clusters with several partitions have schedules;
-/// - a run whose ID only looks like that of a child is not deleted with the supposed parent;
-/// - workflows receive requests and reply to them (`SendRequest`), and runs have streams (`Emit`).
 pub const RELEASE_0_3_0: FeatureLevel = FeatureLevel(6);
-/// The level of release 0.4.0. From this level on:
-/// - a run can take another version at a fold, and a move can accept what the new code changes (`MoveOption`);
-/// - an open receive has the names that the code of its driver gives it;
-/// - a run that has folded restarts from its last fold, also after a new generation has left its state behind;
-/// - a restart keeps the failures in earlier rounds of a loop, and leaves out the requests that it could not read;
-/// - a restart continues a run that was stopped although none of its steps has failed;
-/// - a full queue admits a request that its run waits for;
-/// - API keys can have the role `client`, and partitions remember which log entries they have lost (`LostEntries`);
-/// - runs can be entities, which have a stored state and handle requests (`commands::entities`);
-/// - groups of an identity provider have roles, and people have sessions (`values::people`);
-/// - runs have tenants, which their children and the entities that they create inherit;
-/// - sessions can have a capacity, and steps that find no room can move to other workers (`commands::room`);
-/// - tenants take turns at limits (`commands::limit_turns`), and steps wait for room without a place (`commands::limit_calls`);
-/// - workflows send requests, which nodes deliver (`OutgoingRequest`);
-/// - waits that begin together get their signals and requests in the order of their arrival;
-/// - an ending run is paused while a step takes too long to stop;
-/// - the idempotency key of a step can follow from a name (`KeyName`);
-/// - starts with a serial key can have a rule for overlaps (`commands::start_overlap`);
-/// - a workflow starts when runs are in trouble (`trouble`).
 pub const RELEASE_0_4_0: FeatureLevel = FeatureLevel(7);
-/// The level of release 0.5.0. From this level on:
-/// - an attempt that has lost its lease can emit its last batches, as long as its late report would count;
-/// - entities keep refused requests as dead letters, and retry sends with other code (`commands::dead_letters`);
-/// - an entity is quarantined if its handler makes a mistake after an effect that no undo takes back;
-/// - what runs drop is recorded and reported (`losses`);
-/// - handlers start workflows with their commits, and requests for later have an index;
-/// - a new idle timeout and a resume let the idle time of an entity begin again;
-/// - an entity that has ended is kept as long as it remembers IDs or has dead letters;
-/// - an entity refuses requests that are meant for another kind of entity;
-/// - a workflow remembers the version from which it was rolled back;
-/// - requests to entities keep the span of their caller;
-/// - a function that has had an effect outside of a step is quarantined at once;
-/// - notices leave out the details of a failure.
 pub const RELEASE_0_5_0: FeatureLevel = FeatureLevel(8);
+
+/// The level that every release supports.
+pub const FIRST: FeatureLevel = RELEASE_0_1_0;
 /// The newest level that this release supports.
 pub const NEWEST: FeatureLevel = RELEASE_0_5_0;
+
+// The rules of release 0.1.1.
+
+/// The cluster has API keys.
+pub const API_KEYS: FeatureLevel = RELEASE_0_1_1;
+/// The changes that are made with keys or certificates are recorded.
+pub const AUDIT_RECORDS: FeatureLevel = RELEASE_0_1_1;
+/// The cluster has settings.
+pub const CLUSTER_SETTINGS: FeatureLevel = RELEASE_0_1_1;
+/// Calls are remembered for a day by key, kind and run, and not in the row of the run.
+pub const CALLS_IN_OWN_ROWS: FeatureLevel = RELEASE_0_1_1;
+/// Calls that change the cluster are remembered for a day. If no command makes the change, nodes send `RememberCall`.
+pub const CLUSTER_CALLS_REMEMBERED: FeatureLevel = RELEASE_0_1_1;
+/// Each start with a key that has begun a run is remembered for a day.
+pub const STARTS_REMEMBERED: FeatureLevel = RELEASE_0_1_1;
+/// A run keeps a digest of the value of its input, so that a repeat may have other bytes.
+pub const INPUTS_COMPARED_BY_VALUE: FeatureLevel = RELEASE_0_1_1;
+/// A start with a signal may have another input than the run that exists.
+pub const SIGNAL_WITH_OTHER_INPUT: FeatureLevel = RELEASE_0_1_1;
+/// A run that has failed before its first operation leaves its ID to a start with another input.
+pub const UNUSED_RUN_REPLACED: FeatureLevel = RELEASE_0_1_1;
+/// A run remembers the digest of each signal with its ID.
+pub const SIGNAL_DIGESTS: FeatureLevel = RELEASE_0_1_1;
+/// Sessions record their worker protocol, and runs the protocol that their journal needs.
+pub const PROTOCOLS_RECORDED: FeatureLevel = RELEASE_0_1_1;
+/// Attempts save values for later attempts (`SaveValue`).
+pub const SAVED_VALUES: FeatureLevel = RELEASE_0_1_1;
+/// Workers without a stream ask for steps.
+pub const HTTP_WORKERS: FeatureLevel = RELEASE_0_1_1;
+/// Schedules start runs (`ChangeSchedule`, `RunSchedule`).
+pub const SCHEDULES: FeatureLevel = RELEASE_0_1_1;
+/// A share of the new runs takes another version.
+pub const RAMPS: FeatureLevel = RELEASE_0_1_1;
+/// Workers check whether their code fits the journals of open runs.
+pub const DEPLOY_CHECKS: FeatureLevel = RELEASE_0_1_1;
+/// Runs move to another version.
+pub const MOVES: FeatureLevel = RELEASE_0_1_1;
+/// Versions are retired.
+pub const RETIRED_VERSIONS: FeatureLevel = RELEASE_0_1_1;
+/// Runs are restarted, and finished runs keep what a restart from a step needs.
+pub const RESTARTS: FeatureLevel = RELEASE_0_1_1;
+/// A run that ends deletes the journals and inputs of its two oldest generations before this one, and retention deletes a
+/// run with many generations in several commands.
+pub const OLD_GENERATIONS_DELETED: FeatureLevel = RELEASE_0_1_1;
+/// Runs remember their time limit, and a restarted or resumed run has it again.
+pub const TIMEOUT_REMEMBERED: FeatureLevel = RELEASE_0_1_1;
+/// A scheduled run that times out says how long it took since its start time, and not since the request.
+pub const TIMEOUT_FROM_START_TIME: FeatureLevel = RELEASE_0_1_1;
+/// A run that was paused before its start time waits for a worker only from the start time on.
+pub const READY_FROM_START_TIME: FeatureLevel = RELEASE_0_1_1;
+/// Runs have serial keys and priorities.
+pub const SERIAL_KEYS_AND_PRIORITIES: FeatureLevel = RELEASE_0_1_1;
+/// Large payloads are stored in parts (`StorePart`).
+pub const LARGE_PAYLOADS: FeatureLevel = RELEASE_0_1_1;
+/// Reported outputs have a maximum depth.
+pub const OUTPUT_DEPTH_LIMIT: FeatureLevel = RELEASE_0_1_1;
+/// Journals describe the values that workflows expect from people and from other workers.
+pub const SHAPES_IN_JOURNAL: FeatureLevel = RELEASE_0_1_1;
+/// A version has the newest description of its input, even if a worker of another queue sends it.
+pub const INPUT_SHAPES: FeatureLevel = RELEASE_0_1_1;
+/// A wait opens again if the workflow cannot read its answer.
+pub const WAITS_REOPEN: FeatureLevel = RELEASE_0_1_1;
+/// Runs have warnings about attributes and views that were left out, and about signals that they cannot read.
+pub const RUN_WARNINGS: FeatureLevel = RELEASE_0_1_1;
+/// A drive goes on as long as its worker has more operations to send.
+pub const DRIVE_WHILE_MORE: FeatureLevel = RELEASE_0_1_1;
+/// The row of a run says where the journal has the deliveries of its last reply, and does not repeat them.
+pub const DELIVERIES_ONLY_IN_JOURNAL: FeatureLevel = RELEASE_0_1_1;
+/// A run counts the bytes of its journal, and pauses if they are too many. It also keeps the number of its newest delivery,
+/// so that the row of an Advance can name deliveries to earlier drivers.
+pub const JOURNAL_COUNTED: FeatureLevel = RELEASE_0_1_1;
+/// A run that was paused for the size of its journal may use the same amount again after a resume.
+pub const RESUME_EXTENDS_JOURNAL: FeatureLevel = RELEASE_0_1_1;
+/// The journal has the reason for which a run was resumed.
+pub const RESUME_REASON_IN_JOURNAL: FeatureLevel = RELEASE_0_1_1;
+/// An ending run that is paused or quarantined refuses a cancellation, and says why.
+pub const HELD_END_REFUSES_CANCEL: FeatureLevel = RELEASE_0_1_1;
+/// A driver that has continued with the output of an expired attempt can still report its other steps.
+pub const STEPS_OUTLAST_EXPIRED_ATTEMPT: FeatureLevel = RELEASE_0_1_1;
+/// Runs remember the newest reports, so that a repeated one is recognized (`Reported::Duplicate`).
+pub const REPORTS_REMEMBERED: FeatureLevel = RELEASE_0_1_1;
+/// The undos and probes of a run wait on the queue of its last driver, and not on that of its version.
+pub const QUEUE_OF_LAST_DRIVER: FeatureLevel = RELEASE_0_1_1;
+/// A step or an undo whose outcome is unknown is not repeated before a person has decided.
+pub const UNSURE_ATTEMPTS_HELD: FeatureLevel = RELEASE_0_1_1;
+/// An output that a person states for a step that has ended does not settle the undo of this step.
+pub const OUTPUT_SETTLES_NO_UNDO: FeatureLevel = RELEASE_0_1_1;
+/// A step that its worker returns before it has begun goes to another worker, whatever its certainty is.
+pub const UNBEGUN_STEPS_RETURNED: FeatureLevel = RELEASE_0_1_1;
+/// The reason of a pause says "1 attempt".
+pub const ONE_ATTEMPT_IN_SINGULAR: FeatureLevel = RELEASE_0_1_1;
+/// Jitter changes a retry delay only by a part of it (`Jitter::Bounded`).
+pub const BOUNDED_JITTER: FeatureLevel = RELEASE_0_1_1;
+/// Limits with a key follow the declaration of their family (`TidyLimits`).
+pub const LIMIT_FAMILIES: FeatureLevel = RELEASE_0_1_1;
+/// One command checks a bounded number of a limit's waiters.
+pub const BOUNDED_WAITER_CHECKS: FeatureLevel = RELEASE_0_1_1;
+/// A paused run frees the places that its steps have at limits, unless a worker executes them. So does a run whose driver
+/// gets no further steps.
+pub const UNUSED_PLACES_FREED: FeatureLevel = RELEASE_0_1_1;
+/// A limit that steps have closed opens if a person sets or removes it.
+pub const SETTING_OPENS_LIMIT: FeatureLevel = RELEASE_0_1_1;
+/// A slow limit that steps have closed fills its bucket at its full rate again, soon after it reopens.
+pub const SLOW_LIMITS_SKIP_STAGES: FeatureLevel = RELEASE_0_1_1;
+
+// The rules of release 0.2.0.
+
+/// The group clock jumps by a command of its own (`JumpClock`), and its jumps make nothing older.
+pub const CLOCK_JUMPS: FeatureLevel = RELEASE_0_2_0;
+/// Run IDs, serial keys, and the names of limits, queues and attributes can be any printable text.
+pub const WIDE_NAMES: FeatureLevel = RELEASE_0_2_0;
+/// API keys can have the role `starter`.
+pub const STARTER_ROLE: FeatureLevel = RELEASE_0_2_0;
+/// The cluster can have a log filter for all nodes.
+pub const CLUSTER_LOG_FILTER: FeatureLevel = RELEASE_0_2_0;
+/// A child run that has completed undoes its steps if its parent does not complete.
+pub const COMPLETED_CHILDREN_UNDONE: FeatureLevel = RELEASE_0_2_0;
+/// A restarted run takes over the result of a child that a person has repaired.
+pub const REPAIRED_CHILDREN_ADOPTED: FeatureLevel = RELEASE_0_2_0;
+/// A child run whose workflow no worker has registered waits for one.
+pub const CHILDREN_WAIT_FOR_WORKFLOW: FeatureLevel = RELEASE_0_2_0;
+/// A run whose journal does not fit the code of a worker goes to another one, and is quarantined only if there is none.
+pub const DIVERGED_RUNS_MOVE: FeatureLevel = RELEASE_0_2_0;
+/// New runs withdraw what their functions drop after a race.
+pub const DROPPED_OPERATIONS_WITHDRAWN: FeatureLevel = RELEASE_0_2_0;
+/// The report of a worker that was lost counts as long as no other attempt has begun.
+pub const LATE_REPORTS: FeatureLevel = RELEASE_0_2_0;
+/// A step that must not be repeated fails after the loss of its worker if its retry policy says so.
+pub const LOST_STEPS_MAY_FAIL: FeatureLevel = RELEASE_0_2_0;
+/// A run that has lost too many workers is quarantined with the text of `LOST_WORKERS`.
+pub const LOST_WORKERS_REWORDED: FeatureLevel = RELEASE_0_2_0;
+/// The outputs of the items of maps can be large.
+pub const LARGE_ITEM_OUTPUTS: FeatureLevel = RELEASE_0_2_0;
+/// Runs have warnings about what their functions request after a cancellation.
+pub const WARNINGS_WHILE_ENDING: FeatureLevel = RELEASE_0_2_0;
+/// A run restarts from what has failed, and keeps its other results.
+pub const RESTARTS_FROM_FAILURE: FeatureLevel = RELEASE_0_2_0;
+/// The journal of a new generation says how its run had failed.
+pub const EARLIER_FAILURES_NOTED: FeatureLevel = RELEASE_0_2_0;
+/// Runs keep the generation before a restart.
+pub const EARLIER_GENERATION_KEPT: FeatureLevel = RELEASE_0_2_0;
+/// Workflows can have retention periods of their own.
+pub const RETENTION_PER_WORKFLOW: FeatureLevel = RELEASE_0_2_0;
+/// People can delete runs.
+pub const DELETION_BY_HAND: FeatureLevel = RELEASE_0_2_0;
+/// An attempt whose condition is not met yet is no failure.
+pub const NOT_YET_IS_NO_FAILURE: FeatureLevel = RELEASE_0_2_0;
+/// Waits accept failures as answers, and fail without heartbeats.
+pub const FAILURES_AS_ANSWERS: FeatureLevel = RELEASE_0_2_0;
+/// Schedules have intervals with a first time, and fill the time of a run into its input.
+pub const SCHEDULE_TEMPLATES_AND_FIRST_TIMES: FeatureLevel = RELEASE_0_2_0;
+/// Schedules are updated.
+pub const SCHEDULE_UPDATES: FeatureLevel = RELEASE_0_2_0;
+/// After an outage, one command has all times of a schedule that are due.
+pub const CATCH_UP_IN_ONE_COMMAND: FeatureLevel = RELEASE_0_2_0;
+/// Workflows count their runs that fail in a row.
+pub const WORKFLOW_FAILURES_COUNTED: FeatureLevel = RELEASE_0_2_0;
+/// A step whose last attempt has panicked fails with `PANICKED`.
+pub const PANICKED_CODE: FeatureLevel = RELEASE_0_2_0;
+/// Runs remember since when a step fails, and those that are retrying have an index.
+pub const RETRYING_INDEX: FeatureLevel = RELEASE_0_2_0;
+/// Runs remember which step has let them fail.
+pub const FAILED_STEPS_REMEMBERED: FeatureLevel = RELEASE_0_2_0;
+/// Runs keep the failed attempts of their steps.
+pub const FAILED_ATTEMPTS_KEPT: FeatureLevel = RELEASE_0_2_0;
+
+// The rules of release 0.3.0.
+
+/// Workflows receive requests and reply to them (`SendRequest`), and runs have streams (`Emit`).
+pub const REQUESTS_AND_STREAMS: FeatureLevel = RELEASE_0_3_0;
+/// A client can wait until a view changes.
+pub const WAITS_FOR_VIEWS: FeatureLevel = RELEASE_0_3_0;
+/// A run is quarantined as soon as only workers are left whose code does not fit its journal.
+pub const REFUSED_RUNS_QUARANTINED: FeatureLevel = RELEASE_0_3_0;
+/// A run that moves to another version forgets the workers that have refused it.
+pub const MOVE_FORGETS_REFUSALS: FeatureLevel = RELEASE_0_3_0;
+/// A run that a worker with other code resumes still counts the workers that it has lost.
+pub const SUSPECTS_OUTLAST_NEW_CODE: FeatureLevel = RELEASE_0_3_0;
+/// A run that ends has warnings about the signals that it has not read.
+pub const UNREAD_SIGNAL_WARNINGS: FeatureLevel = RELEASE_0_3_0;
+/// A run with many signals forgets the older ones.
+pub const OLD_SIGNALS_FORGOTTEN: FeatureLevel = RELEASE_0_3_0;
+/// Retention deletes the signals and requests of a run in several commands.
+pub const RETENTION_IN_BATCHES: FeatureLevel = RELEASE_0_3_0;
+/// An attempt that has to stop keeps its places at limits until it has stopped (`StoppingAttempt`).
+pub const STOPPING_ATTEMPTS_KEEP_PLACES: FeatureLevel = RELEASE_0_3_0;
+/// The function of a run that times out learns it as it learns of a cancellation.
+pub const TIMEOUT_CANCELS_FUNCTION: FeatureLevel = RELEASE_0_3_0;
+/// Failed attempts keep their tracebacks.
+pub const TRACEBACKS_KEPT: FeatureLevel = RELEASE_0_3_0;
+/// The first three failed attempts of a step stay.
+pub const FIRST_FAILED_ATTEMPTS_KEPT: FeatureLevel = RELEASE_0_3_0;
+/// Runs are counted by the minute in which they end (`EndedRuns`).
+pub const ENDED_RUNS_COUNTED: FeatureLevel = RELEASE_0_3_0;
+/// Limits can apply to the whole cluster (`LimitShare`).
+pub const CLUSTER_LIMITS: FeatureLevel = RELEASE_0_3_0;
+/// Clusters with several partitions have schedules.
+pub const SCHEDULES_WITH_PARTITIONS: FeatureLevel = RELEASE_0_3_0;
+/// A run whose ID only looks like that of a child is not deleted with the supposed parent.
+pub const IDS_LIKE_CHILDREN: FeatureLevel = RELEASE_0_3_0;
+
+// The rules of release 0.4.0.
+
+/// Runs can be entities, which have a stored state and handle requests. Workflows send requests, which nodes deliver.
+pub const ENTITIES: FeatureLevel = RELEASE_0_4_0;
+/// A run can take another version at a fold.
+pub const UPGRADE_AT_FOLD: FeatureLevel = RELEASE_0_4_0;
+/// A move can wait for a fold, or accept what the new code changes (`MoveOption`).
+pub const MOVE_OPTIONS: FeatureLevel = RELEASE_0_4_0;
+/// An open receive has the names that the code of its driver gives it.
+pub const RECEIVES_FOLLOW_CODE: FeatureLevel = RELEASE_0_4_0;
+/// A run that has folded restarts from its last fold, also after a new generation has left its state behind.
+pub const RESTARTS_FROM_FOLD: FeatureLevel = RELEASE_0_4_0;
+/// A restart keeps the failures in earlier rounds of a loop.
+pub const RESTART_KEEPS_HANDLED_FAILURES: FeatureLevel = RELEASE_0_4_0;
+/// A restart leaves out the requests that the function could not read.
+pub const RESTART_SKIPS_UNREADABLE: FeatureLevel = RELEASE_0_4_0;
+/// A restart continues a run that was stopped although none of its steps has failed.
+pub const RESTART_CONTINUES_STOPPED: FeatureLevel = RELEASE_0_4_0;
+/// A full queue admits a request that its run waits for.
+pub const FULL_QUEUE_ADMITS_AWAITED: FeatureLevel = RELEASE_0_4_0;
+/// Waits that begin together get their signals and requests in the order of their arrival.
+pub const ORDER_OF_ARRIVAL: FeatureLevel = RELEASE_0_4_0;
+/// API keys can have the role `client`.
+pub const CLIENT_ROLE: FeatureLevel = RELEASE_0_4_0;
+/// Groups of an identity provider have roles, and people have sessions.
+pub const SIGN_IN: FeatureLevel = RELEASE_0_4_0;
+/// The console may send the header `holdfast-session`.
+pub const SESSION_HEADER: FeatureLevel = RELEASE_0_4_0;
+/// Partitions remember which log entries they have lost (`LostEntries`).
+pub const LOST_ENTRIES_RECORDED: FeatureLevel = RELEASE_0_4_0;
+/// Leaders stay in a preferred site.
+pub const PREFERRED_SITE: FeatureLevel = RELEASE_0_4_0;
+/// The setting `raft.profile` can be `region`.
+pub const REGION_PROFILE: FeatureLevel = RELEASE_0_4_0;
+/// Leases have the longer term of the profile `wan`.
+pub const LONGER_WAN_LEASES: FeatureLevel = RELEASE_0_4_0;
+/// Runs have tenants, which take turns at limits. Children and the entities that a run creates inherit its tenant.
+pub const TENANTS: FeatureLevel = RELEASE_0_4_0;
+/// Sessions can have a capacity. Steps wait for room without a place at their limits, or move to other workers.
+pub const WORKER_CAPACITY: FeatureLevel = RELEASE_0_4_0;
+/// An ending run is paused while a step takes too long to stop.
+pub const SLOW_STOPS_PAUSE: FeatureLevel = RELEASE_0_4_0;
+/// Starts with a serial key can have a rule for overlaps.
+pub const START_OVERLAPS: FeatureLevel = RELEASE_0_4_0;
+/// A workflow starts when runs are in trouble.
+pub const TROUBLE_WORKFLOWS: FeatureLevel = RELEASE_0_4_0;
+
+// The rules of release 0.5.0.
+
+/// An attempt that has lost its lease can emit its last batches, as long as its late report would count.
+pub const LATE_BATCHES: FeatureLevel = RELEASE_0_5_0;
+/// Entities keep refused requests as dead letters, and retry sends with other code.
+pub const DEAD_LETTERS: FeatureLevel = RELEASE_0_5_0;
+/// An entity is quarantined if its handler makes a mistake after an effect that no undo takes back.
+pub const MISTAKE_AFTER_EFFECT_HELD: FeatureLevel = RELEASE_0_5_0;
+/// What runs drop is recorded and reported.
+pub const LOSSES: FeatureLevel = RELEASE_0_5_0;
+/// Handlers start workflows with their commits.
+pub const STARTS_WITH_COMMIT: FeatureLevel = RELEASE_0_5_0;
+/// An entity has a warning if it starts a detached child that has run before.
+pub const REPEATED_CHILD_WARNING: FeatureLevel = RELEASE_0_5_0;
+/// A run has a warning if a request has taken effect whose reply it has not seen.
+pub const UNSEEN_REPLY_WARNING: FeatureLevel = RELEASE_0_5_0;
+/// Requests for later have an index.
+pub const DELAYED_REQUEST_INDEX: FeatureLevel = RELEASE_0_5_0;
+/// A new idle timeout and a resume let the idle time of an entity begin again.
+pub const IDLE_TIME_RESTARTS: FeatureLevel = RELEASE_0_5_0;
+/// An entity that has ended is kept as long as it remembers IDs or has dead letters.
+pub const ENDED_ENTITIES_KEPT: FeatureLevel = RELEASE_0_5_0;
+/// An entity records the layout with which its state was written.
+pub const STATE_LAYOUTS: FeatureLevel = RELEASE_0_5_0;
+/// An entity refuses requests that are meant for another kind of entity.
+pub const ENTITY_KIND_CHECKED: FeatureLevel = RELEASE_0_5_0;
+/// A workflow remembers the version from which it was rolled back.
+pub const ROLLBACK_REMEMBERED: FeatureLevel = RELEASE_0_5_0;
+/// Requests to entities keep the span of their caller.
+pub const REQUEST_SPANS: FeatureLevel = RELEASE_0_5_0;
+/// A function that has had an effect outside of a step is quarantined at once.
+pub const EFFECT_QUARANTINES_AT_ONCE: FeatureLevel = RELEASE_0_5_0;
+/// Notices leave out the details of a failure.
+pub const NOTICES_WITHOUT_DETAILS: FeatureLevel = RELEASE_0_5_0;
+/// The session of a person has a name for display.
+pub const DISPLAY_NAMES: FeatureLevel = RELEASE_0_5_0;

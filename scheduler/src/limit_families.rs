@@ -53,7 +53,7 @@ pub fn declare<R: Rows>(
     spec: Option<LimitSpec>,
 ) -> Result<(), Fault> {
     let now = context.now;
-    let is_family = name.is_family() && context.level >= levels::RELEASE_0_1_1;
+    let is_family = name.is_family() && context.level >= levels::LIMIT_FAMILIES;
     let (scope, spec) = match spec {
         Some(_) if is_family => (Scope::Family, spec),
         Some(_) => (Scope::Single, spec),
@@ -83,7 +83,7 @@ pub fn declare_for_worker<R: Rows>(
         return declare(context, name, Some(spec));
     };
     let is_outdated = known.scope == Scope::Single && name.is_family();
-    if is_outdated && context.level >= levels::RELEASE_0_1_1 {
+    if is_outdated && context.level >= levels::LIMIT_FAMILIES {
         return declare(context, name, known.spec);
     }
     Ok(())

@@ -64,7 +64,7 @@ pub fn add_dropped<R: Rows>(
     code: &str,
     message: &str,
 ) -> Result<(), Fault> {
-    if context.level < levels::RELEASE_0_5_0 {
+    if context.level < levels::LOSSES {
         return Ok(());
     }
     let now = context.now;
@@ -93,7 +93,7 @@ pub fn count_dropped<R: Rows>(
     let now = context.now;
     match context
         .workflow(workflow)?
-        .filter(|_| context.level >= levels::RELEASE_0_5_0)
+        .filter(|_| context.level >= levels::LOSSES)
     {
         Some(row) => change_counts(context, workflow, |counts| {
             counts.add_dropped(row.current, now);

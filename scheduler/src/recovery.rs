@@ -100,7 +100,7 @@ fn sign_people_out<R: Rows>(rows: &mut R) -> Result<(), Fault> {
 /// Remembers that the entries after `last_kept` are lost, so that readers learn it if they come with such a position.
 pub fn record_loss<R: Rows>(rows: &mut R, last_kept: LogIndex) -> Result<(), Fault> {
     let mut partition = rows.partition()?.unwrap_or_default();
-    if partition.level >= levels::RELEASE_0_4_0 {
+    if partition.level >= levels::LOST_ENTRIES_RECORDED {
         partition.lost.push(LostEntries {
             after: last_kept.0,
             next_epoch: None,

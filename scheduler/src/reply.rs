@@ -122,7 +122,7 @@ pub enum Reported {
     Accepted,
     /// The report was accepted before. Nothing changed.
     Duplicate,
-    /// The lease had ended before. Nothing changed. Below level `RELEASE_0_1_1`, this is also the reply to a
+    /// The lease had ended before. Nothing changed. Below level `REPORTS_REMEMBERED`, this is also the reply to a
     /// repeated report.
     Stale,
 }
@@ -174,7 +174,7 @@ pub struct JournalRow {
     pub at: Timestamp,
     /// Log index and slot of the command that wrote the row.
     pub position: (u64, u32),
-    /// The place that the signal in this row had in the buffer. Zero if there is none, and below level `RELEASE_0_4_0`.
+    /// The place that the signal in this row had in the buffer. Zero if there is none, and below level `ORDER_OF_ARRIVAL`.
     pub signal_ticket: Ticket,
     /// The number of the delivery. `None` for an Advance, and for rows written without a driver.
     pub delivery: Option<DeliveryNo>,
@@ -346,7 +346,7 @@ impl Rejected {
         }
     }
 
-    /// Refuses what belongs to `levels::RELEASE_0_3_0` below that level.
+    /// Refuses what belongs to `levels::REQUESTS_AND_STREAMS` below that level.
     pub fn needs_requests_and_streams() -> Self {
         Self::Invalid("not all nodes support requests and streams".to_owned())
     }

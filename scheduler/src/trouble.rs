@@ -105,7 +105,7 @@ pub fn report<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     changes: &[RunChange],
 ) -> Result<(), Fault> {
-    if context.level < levels::RELEASE_0_4_0 {
+    if context.level < levels::TROUBLE_WORKFLOWS {
         return Ok(());
     }
     for (run, loss) in std::mem::take(&mut context.new_losses) {

@@ -111,7 +111,7 @@ impl State {
             node: NodeId(1),
             incarnation: Name::from_stored("test"),
             boot: Name::from_stored("test"),
-            levels: (levels::RELEASE_0_1_0, levels::NEWEST),
+            levels: (levels::FIRST, levels::NEWEST),
             anchor: START,
         }));
         state.lead(Input::BecameLeader(EPOCH));

@@ -97,7 +97,7 @@ fn read_format(key: &Key, bytes: &[u8]) -> Result<FeatureLevel, DecodeError> {
     let format = bytes.first().copied().unwrap_or_default();
     let level = FeatureLevel(u32::from(format));
     let is_known = match key {
-        Key::Partition => (levels::RELEASE_0_1_0..=levels::NEWEST).contains(&level),
+        Key::Partition => (levels::FIRST..=levels::NEWEST).contains(&level),
         _ => format == FORMAT,
     };
     if !is_known {

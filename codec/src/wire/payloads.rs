@@ -170,9 +170,7 @@ fn begins_run<R: ReadRows + ?Sized>(rows: &R, start: &Start) -> Result<bool, Fau
             return Ok(false); // a repeat gets the first reply, although that generation has ended since
         }
     }
-    let level = rows
-        .partition()?
-        .map_or(levels::RELEASE_0_1_0, |group| group.level);
+    let level = rows.partition()?.map_or(levels::FIRST, |group| group.level);
     Ok(begins_generation(start, &earlier, level))
 }
 
@@ -283,12 +281,10 @@ impl ExpectedOutput {
             return Ok(None); // an undo
         };
         // Below this level, a step cannot be left to a person.
-        let level = rows
-            .partition()?
-            .map_or(levels::RELEASE_0_1_0, |group| group.level);
+        let level = rows.partition()?.map_or(levels::FIRST, |group| group.level);
         Ok(Some(Self {
             shape: expected_output(rows, &run, report.result.operation)?,
-            has_depth_limit: level >= levels::RELEASE_0_1_1,
+            has_depth_limit: level >= levels::OUTPUT_DEPTH_LIMIT,
         }))
     }
 

@@ -1,4 +1,4 @@
-//! Finds the names in commands that only nodes since `levels::RELEASE_0_2_0` accept, such as `Müller GmbH`.
+//! Finds the names in commands that only nodes since `levels::WIDE_NAMES` accept, such as `Müller GmbH`.
 //!
 //! An older node could neither find such a run, queue or limit, nor give a step the same idempotency key.
 

@@ -71,7 +71,7 @@ impl Api {
             return Ok(Response::new(change.await?.reply));
         };
         let first = match self.find_first(&partition, &call).await {
-            Ok((level, first)) if level >= levels::RELEASE_0_1_1 => first,
+            Ok((level, first)) if level >= levels::CLUSTER_CALLS_REMEMBERED => first,
             // Older releases cannot remember it, and a replica that cannot be read must not prevent its own
             // replacement.
             Ok(_) | Err(_) => return Ok(Response::new(change.await?.reply)),
@@ -146,7 +146,7 @@ impl Api {
         let partition = self.partitions.get(FIRST_PARTITION);
         let partition = partition.ok_or_else(status::not_formed)?;
         let what = "remembered requests need";
-        self.verify_level(&partition, levels::RELEASE_0_1_1, what)
+        self.verify_level(&partition, levels::CLUSTER_CALLS_REMEMBERED, what)
             .await?;
         let command = ClientCommand::RememberCall(to_command(&call.message)?);
         let convert = |_, _| Ok(v1::RememberCallReply {});

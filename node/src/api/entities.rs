@@ -106,7 +106,7 @@ impl EntitiesApi {
     async fn partition_of(&self, run: &RunId) -> Result<Arc<Partition>, Status> {
         let partition = self.0.partition_of(run)?;
         self.0
-            .verify_level(&partition, levels::RELEASE_0_4_0, "entities need")
+            .verify_level(&partition, levels::ENTITIES, "entities need")
             .await?;
         Ok(partition)
     }

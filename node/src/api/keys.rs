@@ -90,10 +90,10 @@ impl KeysApi {
         let new = new_key(&call.message)?;
         if call.hop == Hop::First {
             let (level, what) = match new.role {
-                Role::Client => (levels::RELEASE_0_4_0, "the role client needs"),
-                Role::Starter => (levels::RELEASE_0_2_0, "the role starter needs"),
+                Role::Client => (levels::CLIENT_ROLE, "the role client needs"),
+                Role::Starter => (levels::STARTER_ROLE, "the role starter needs"),
                 Role::Viewer | Role::Operator | Role::Worker | Role::Admin => {
-                    (levels::RELEASE_0_1_1, "API keys need")
+                    (levels::API_KEYS, "API keys need")
                 }
             };
             for partition in self.0.partitions_for(call.hop)? {

@@ -17,7 +17,7 @@ impl Api {
     pub(super) fn lease_term_ms(&self, partition: &Partition) -> u64 {
         let term_ms = partition.lease_term_ms.load(Ordering::Relaxed);
         if !self.settings.has_longer_term_than_0_3_0()
-            || has_level(partition, levels::RELEASE_0_4_0)
+            || has_level(partition, levels::LONGER_WAN_LEASES)
         {
             return term_ms;
         }

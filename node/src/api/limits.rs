@@ -44,7 +44,7 @@ impl LimitsApi {
             let what = "limits for all keys need";
             for partition in &partitions {
                 self.0
-                    .verify_level(partition, levels::RELEASE_0_1_1, what)
+                    .verify_level(partition, levels::LIMIT_FAMILIES, what)
                     .await?;
             }
         }

@@ -45,12 +45,8 @@ impl Api {
     pub(super) async fn partition_of_people(&self) -> Result<Arc<Partition>, Status> {
         let partition = self.partitions.get(FIRST_PARTITION);
         let partition = partition.ok_or_else(status::not_formed)?;
-        self.verify_level(
-            &partition,
-            levels::RELEASE_0_4_0,
-            "the sign-in of people needs",
-        )
-        .await?;
+        self.verify_level(&partition, levels::SIGN_IN, "the sign-in of people needs")
+            .await?;
         Ok(partition)
     }
 }
@@ -109,7 +105,7 @@ impl PeopleApi {
         let partition = self.0.partition_of_people().await?;
         let upgraded = self
             .0
-            .verify_level(&partition, levels::RELEASE_0_5_0, "names for display need")
+            .verify_level(&partition, levels::DISPLAY_NAMES, "names for display need")
             .await;
         let change = match call.message.session.clone() {
             Some(session) => PeopleChange::SignIn(SignIn {

@@ -136,7 +136,7 @@ impl Api {
             return Err(status::not_leader(partition.number, None));
         }
         if let Err(too_large) = large::verify_inline(command)
-            && self.level(partition).await? < levels::RELEASE_0_1_1
+            && self.level(partition).await? < levels::LARGE_PAYLOADS
         {
             return Err(status::bad_request(too_large));
         }
@@ -256,7 +256,7 @@ pub(super) fn audited(partition: &Partition, command: ClientCommand) -> Command 
     // Clients may have certificates before all replicas know audit records, but no API keys.
     if is_recorded
         && (command.run().is_some() || is_made_once)
-        && has_level(partition, levels::RELEASE_0_1_1)
+        && has_level(partition, levels::AUDIT_RECORDS)
     {
         Command::Audited(Audited { requester, command })
     } else {

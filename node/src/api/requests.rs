@@ -115,7 +115,11 @@ impl RequestsApi {
         Caller::current().verify_workflow(workflow.as_str())?;
         self.verify_limits(partition, &send.run).await?;
         self.0
-            .verify_level(partition, levels::RELEASE_0_5_0, "starts by handlers need")
+            .verify_level(
+                partition,
+                levels::STARTS_WITH_COMMIT,
+                "starts by handlers need",
+            )
             .await?;
         let convert = |reply, _| {
             if let Reply::Started { created: true, .. } = reply {
@@ -199,7 +203,7 @@ impl RequestsApi {
 
     /// The partition of a run, once it has requests. So no call is forwarded to a leader that lacks this service.
     async fn partition_of(&self, run: &RunId) -> Result<Arc<Partition>, Status> {
-        let (partition, level) = (self.0.partition_of(run)?, levels::RELEASE_0_3_0);
+        let (partition, level) = (self.0.partition_of(run)?, levels::REQUESTS_AND_STREAMS);
         self.0
             .verify_level(&partition, level, "requests need")
             .await?;

@@ -67,7 +67,7 @@ impl RunsApi {
         let change = wire::change(call.message.clone()).map_err(status::bad_request)?;
         let partition = self.0.partition_of(&change.run)?;
         self.0.verify_run(&partition, &change.run).await?;
-        if action.level() > levels::RELEASE_0_1_0 {
+        if action.level() > levels::FIRST {
             let what = format!("`run {}` needs", action.name());
             self.0
                 .verify_level(&partition, action.level(), &what)

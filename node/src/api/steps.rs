@@ -63,7 +63,7 @@ impl StepsApi {
         let partition = self.0.numbered_partition("partition", number)?;
         let what = "steps in other languages need";
         self.0
-            .verify_level(&partition, levels::RELEASE_0_1_1, what)
+            .verify_level(&partition, levels::HTTP_WORKERS, what)
             .await?;
         let term_ms = self.0.lease_term_ms(&partition);
         let lease_ms = term_ms.saturating_sub(millis(self.0.stop_margin));

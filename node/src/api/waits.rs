@@ -116,7 +116,7 @@ impl WaitsApi {
             if answer.kind.is_some() {
                 let what = "failures and heartbeats of waits need";
                 self.0
-                    .verify_level(&partition, levels::RELEASE_0_2_0, what)
+                    .verify_level(&partition, levels::FAILURES_AS_ANSWERS, what)
                     .await?;
             }
             let command = ClientCommand::AnswerWait(answer);

@@ -16,7 +16,7 @@ impl Api {
         command: &mut ClientCommand,
     ) -> Result<(), Status> {
         if wide_names::first(command).is_none()
-            || self.level(partition).await? >= levels::RELEASE_0_2_0
+            || self.level(partition).await? >= levels::WIDE_NAMES
         {
             return Ok(());
         }
@@ -25,7 +25,7 @@ impl Api {
             return Ok(());
         };
         let what = format!("a name such as {name:?} needs");
-        self.verify_level(partition, levels::RELEASE_0_2_0, &what)
+        self.verify_level(partition, levels::WIDE_NAMES, &what)
             .await
     }
 }

@@ -112,14 +112,14 @@ impl WorkApi {
             .any(|workflow| workflow.entity.is_some())
         {
             self.0
-                .verify_level(&partition, levels::RELEASE_0_4_0, "entities need")
+                .verify_level(&partition, levels::ENTITIES, "entities need")
                 .await?;
         }
         if hello.capacity > 0 {
             self.0
                 .verify_level(
                     &partition,
-                    levels::RELEASE_0_4_0,
+                    levels::WORKER_CAPACITY,
                     "a worker with a capacity needs",
                 )
                 .await?;

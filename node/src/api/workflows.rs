@@ -153,9 +153,7 @@ impl WorkflowsApi {
         let partitions = self.0.partitions_for(call.hop)?;
         for partition in &partitions {
             let what = "ramps need";
-            self.0
-                .verify_level(partition, levels::RELEASE_0_1_1, what)
-                .await?;
+            self.0.verify_level(partition, levels::RAMPS, what).await?;
         }
         let convert = |reply, position| match reply {
             Reply::Deployed { previous } => Ok(v1::SetRampReply {

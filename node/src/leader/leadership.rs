@@ -108,7 +108,7 @@ impl LeaderTask {
             node: self.node.node,
             incarnation: self.node.incarnation.clone(),
             boot: self.node.boot.clone(),
-            levels: (levels::RELEASE_0_1_0, levels::NEWEST),
+            levels: (levels::FIRST, levels::NEWEST),
             anchor: Timestamp(anchor_ms),
         };
         let results = self.results_sender.clone();

@@ -99,7 +99,7 @@ impl LeaderTask {
             behind_ms = -ahead_ms,
             "the group clock jumps forward to the clocks of most nodes, as after a suspend; overdue timers fire now"
         );
-        if clock.stamp().level < levels::RELEASE_0_2_0.0 {
+        if clock.stamp().level < levels::CLOCK_JUMPS.0 {
             return clock.jump_to(to); // Some members may not know the command.
         }
         let clock = Arc::clone(clock);
@@ -231,7 +231,7 @@ impl LeaderTask {
             .settings
             .get("raft.profile")
             .is_some_and(|profile| profile == "wan");
-        if is_wan && (current + 1..=level).contains(&levels::RELEASE_0_4_0.0) {
+        if is_wan && (current + 1..=level).contains(&levels::LONGER_WAN_LEASES.0) {
             partition.streams.end_all(&partition.moved_message());
         }
     }
@@ -319,7 +319,7 @@ impl LeaderTask {
 
     /// Deletes limits with a key that nothing uses any more. Each call checks a part of the limits.
     async fn tidy_limits(&mut self) {
-        if self.partition.clock.stamp().level < levels::RELEASE_0_1_1.0 {
+        if self.partition.clock.stamp().level < levels::LIMIT_FAMILIES.0 {
             return; // Some members may not know the command.
         }
         let (after, now) = (self.tidied_limit.take(), self.now());

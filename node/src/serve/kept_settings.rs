@@ -162,7 +162,7 @@ async fn copy_retention(
     let values = kept::read(file).map_err(|errors| not_kept(file, errors))?;
     for partition in partitions.all() {
         partition.end_of_claim().await;
-        if !partition.is_led_here() || partition.clock.stamp().level < levels::RELEASE_0_1_1.0 {
+        if !partition.is_led_here() || partition.clock.stamp().level < levels::CLUSTER_SETTINGS.0 {
             continue;
         }
         let copies = copies_in(&partition).map_err(|fault| not_kept(file, fault))?;

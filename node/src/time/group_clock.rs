@@ -127,7 +127,7 @@ impl GroupClock {
         let median_ms = median_ms.unwrap_or_default();
         let behind_ms = difference(median_ms, measured_ms);
         let followed_max_ms = match state.known {
-            _ if level < levels::RELEASE_0_2_0 || stored == Timestamp::default() => i64::MAX,
+            _ if level < levels::CLOCK_JUMPS || stored == Timestamp::default() => i64::MAX,
             Some(_) => SLEWED_MAX_MS,
             None => RESTART_MAX_MS,
         };
@@ -257,8 +257,7 @@ impl GroupClock {
         let own_error_ms = difference(self.clock.wall_ms(), median_ms);
         let is_synchronized = self.is_synchronized() && own_error_ms.abs() <= SLEWED_MAX_MS;
         let is_accepted = median_ms <= accepted.0;
-        if was_suspended || is_synchronized || is_accepted || leading.level < levels::RELEASE_0_2_0
-        {
+        if was_suspended || is_synchronized || is_accepted || leading.level < levels::CLOCK_JUMPS {
             return Some(Timestamp(median_ms));
         }
         if !std::mem::replace(&mut gap.is_refused, true) {
@@ -289,7 +288,7 @@ fn difference(left: u64, right: u64) -> i64 {
 impl StampSource for GroupClock {
     fn stamp(&self) -> EntryStamp {
         let leading = self.state.lock().leading;
-        let (epoch, at_ms, level) = leading.map_or((0, 0, levels::RELEASE_0_1_0), |leading| {
+        let (epoch, at_ms, level) = leading.map_or((0, 0, levels::FIRST), |leading| {
             let now = leading.now(self.clock.mono_ms());
             (leading.epoch, now, leading.level)
         });

@@ -98,7 +98,7 @@ fn waiters_to_check<R: Rows>(
     let Some(queue) = context.indexes().limit_queues.get(&command.limit) else {
         return (Vec::new(), false);
     };
-    let count_max = if context.level >= levels::RELEASE_0_1_1 {
+    let count_max = if context.level >= levels::BOUNDED_WAITER_CHECKS {
         bounds::WAITERS_PER_COMMAND_MAX
     } else {
         usize::MAX

@@ -109,7 +109,7 @@ fn has_late_warnings<R: Rows>(
 ) -> bool {
     let is_next =
         |last: &LastAdvance| (last.fence, last.number.0 + 1) == (advance.fence, advance.number.0);
-    context.level >= levels::RELEASE_0_2_0
+    context.level >= levels::WARNINGS_WHILE_ENDING
         && !advance.warnings.is_empty()
         && last.is_some_and(is_next)
 }
@@ -175,7 +175,7 @@ fn advance_run<R: Rows>(
         }
         _ => Vec::new(),
     };
-    let has_more = advance.more && context.level >= levels::RELEASE_0_1_1;
+    let has_more = advance.more && context.level >= levels::DRIVE_WHILE_MORE;
     let only_waits = outcome == AdvanceOutcome::GoesOn && !has_more && deliveries.is_empty();
     if only_waits && !must_keep_driver(context, run, advance)? {
         suspend(run, context.now);
@@ -221,7 +221,7 @@ fn record_changes<R: Rows>(
         !was_interrupted && !changes.is_superseded && advance.failure.is_none();
     if accepts_operations {
         operations::accept(context, run, advance, has_unseen_deliveries, &mut changes)?;
-    } else if run.is_ending() && context.level >= levels::RELEASE_0_2_0 {
+    } else if run.is_ending() && context.level >= levels::WARNINGS_WHILE_ENDING {
         run.add_warnings(&advance.warnings);
     }
     let row = run.next_seq;
@@ -270,8 +270,9 @@ fn decide_outcome<R: Rows>(
         begin_ending(context, run, end)?;
         return Ok(outcome_of_ending_run(run));
     }
-    // Below level `RELEASE_0_1_1`, an output that does not count ends the leases on all other steps.
-    let drops_steps = changes.is_superseded && context.level < levels::RELEASE_0_1_1;
+    // Below level `STEPS_OUTLAST_EXPIRED_ATTEMPT`, an output that does not count ends the leases on all other steps.
+    let drops_steps =
+        changes.is_superseded && context.level < levels::STEPS_OUTLAST_EXPIRED_ATTEMPT;
     let must_replay =
         changes.is_superseded || advance.failure.is_some() || changes.quarantine.is_some();
     // An entity has nothing to wait for between two requests.
@@ -340,7 +341,7 @@ fn write_journal<R: Rows>(
     changes: &mut Changes,
 ) {
     if !changes.outputs.is_empty() || !changes.accepted_operations.is_empty() {
-        if context.level >= levels::RELEASE_0_1_1 {
+        if context.level >= levels::PROTOCOLS_RECORDED {
             run.protocol = run.protocol.max(advance.protocol);
         }
         let seen = last_seen(run, advance);
@@ -384,7 +385,7 @@ fn record_workflow_failure<R: Rows>(
             diverged_runs::record_refusal(context, run, evidence)?;
         }
         WorkflowFailure::Panicked(text)
-            if advance.has_had_effect && context.level >= levels::RELEASE_0_5_0 =>
+            if advance.has_had_effect && context.level >= levels::EFFECT_QUARANTINES_AT_ONCE =>
         {
             run.quarantine(format!(
                 "its function may have had an effect outside of a step: {}",
@@ -402,7 +403,7 @@ fn record_workflow_failure<R: Rows>(
     Ok(())
 }
 
-/// A person who resumes the run allows it the same amount again. Below level `RELEASE_0_1_1`, its next Advance
+/// A person who resumes the run allows it the same amount again. Below level `RESUME_EXTENDS_JOURNAL`, its next Advance
 /// pauses it again.
 fn pause_if_journal_is_full(run: &mut Run, level: FeatureLevel) {
     let (rows, bytes) = (
@@ -419,7 +420,7 @@ fn pause_if_journal_is_full(run: &mut Run, level: FeatureLevel) {
     if !run.is_live() {
         return;
     }
-    let advice = if level >= levels::RELEASE_0_1_1 {
+    let advice = if level >= levels::RESUME_EXTENDS_JOURNAL {
         (run.folded.rows_at_pause, run.folded.bytes_at_pause) = (rows, bytes);
         "resume the run to allow as much again, and fold the journal in long loops"
     } else {

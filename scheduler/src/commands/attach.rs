@@ -35,7 +35,7 @@ fn attach<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Attach) -> Resul
             Some(_) | None => return Ok(Rejected::SessionEnded(id).into()),
         },
     };
-    let protocol = if context.level >= levels::RELEASE_0_1_1 {
+    let protocol = if context.level >= levels::PROTOCOLS_RECORDED {
         command.protocol
     } else {
         Protocol::FIRST
@@ -135,7 +135,7 @@ fn register_versions<R: Rows>(
     let shapes = command.shapes.iter().map(String::as_str);
     let shapes = shapes.chain(std::iter::repeat(""));
     for ((name, version), shape) in command.workflows.iter().zip(shapes) {
-        let shape = if context.level >= levels::RELEASE_0_1_1 {
+        let shape = if context.level >= levels::INPUT_SHAPES {
             shape
         } else {
             ""
@@ -145,9 +145,9 @@ fn register_versions<R: Rows>(
         let entity = entities.find(|(entity, of, _)| (entity, of) == (name, version));
         let entity = entity.map(|(.., spec)| with_earlier_handlers(spec, known.as_deref()));
         let row = match known {
-            // From level `RELEASE_0_1_1` on, a run waits on the queue of its driver.
+            // From level `QUEUE_OF_LAST_DRIVER` on, a run waits on the queue of its driver.
             Some(known)
-                if known.queue != command.queue && context.level < levels::RELEASE_0_1_1 =>
+                if known.queue != command.queue && context.level < levels::QUEUE_OF_LAST_DRIVER =>
             {
                 warnings.push(format!(
                     "{name}@v{version} is served on queue {}, its runs do not wait on {}",

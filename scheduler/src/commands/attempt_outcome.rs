@@ -70,7 +70,7 @@ fn finish_body_attempt<R: Rows>(
         }
         AttemptOutcome::Terminal { code, .. } => {
             let failed = failed_outcome(run, operation, outcome);
-            if context.level >= levels::RELEASE_0_2_0 {
+            if context.level >= levels::FAILED_STEPS_REMEMBERED {
                 run.remember_failed_step(operation, code, context.now);
             }
             close_step(context, run, operation)?;
@@ -86,7 +86,7 @@ fn finish_body_attempt<R: Rows>(
             message,
         } => throttle(context, run, operation, limit, *after, message),
         // The step may have happened, and retrying it may repeat its effect.
-        AttemptOutcome::Unsure(message) if context.level >= levels::RELEASE_0_1_1 => {
+        AttemptOutcome::Unsure(message) if context.level >= levels::UNSURE_ATTEMPTS_HELD => {
             release_limits(context, run, operation)?;
             hold_step(context, run, operation, message);
             Ok(None)
@@ -195,7 +195,7 @@ fn retry_after_panic<R: Rows>(
     operation: OperationNo,
     message: &str,
 ) -> Result<Option<Outcome>, Fault> {
-    let has_own_code = context.level >= levels::RELEASE_0_2_0;
+    let has_own_code = context.level >= levels::PANICKED_CODE;
     let code = if has_own_code { "PANICKED" } else { "GAVE_UP" };
     let error = format!("panicked: {message}");
     retry_or_fail(context, run, operation, code, &error, None)
@@ -242,7 +242,7 @@ fn retry_or_fail<R: Rows>(
     };
     let message = truncated(error);
     if give_up == GiveUp::Pause {
-        let is_single = failures == 1 && context.level >= levels::RELEASE_0_1_1;
+        let is_single = failures == 1 && context.level >= levels::ONE_ATTEMPT_IN_SINGULAR;
         let plural = if is_single { "" } else { "s" };
         run.pause_by_system(format!(
             "{name} gave up after {failures} attempt{plural}: {message}"
@@ -261,7 +261,7 @@ pub fn fail_step<R: Rows>(
     code: &str,
     message: String,
 ) -> Result<Outcome, Fault> {
-    if context.level >= levels::RELEASE_0_2_0 {
+    if context.level >= levels::FAILED_STEPS_REMEMBERED {
         run.remember_failed_step(operation, code, context.now);
     }
     let code = code.to_owned();
@@ -324,7 +324,7 @@ fn throttle<R: Rows>(
     let limit = limit_families::current(context, name, now)?;
     let mut limit = limit.unwrap_or_else(|| Limit::undeclared(now));
     limit.close(now, after);
-    if context.level >= levels::RELEASE_0_1_1 {
+    if context.level >= levels::SLOW_LIMITS_SKIP_STAGES {
         limit.skip_stages_if_slow();
     }
     let at = limit.next_admission(now).unwrap_or(now);

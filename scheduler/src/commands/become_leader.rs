@@ -22,7 +22,7 @@ pub fn apply<R: Rows>(
 ) -> Applied {
     // The machines may be wrong. So later leaders go on with the time that they have measured, and jump by a command.
     let is_first = partition.boot.is_none();
-    let has_no_jumps = partition.level < levels::RELEASE_0_2_0;
+    let has_no_jumps = partition.level < levels::CLOCK_JUMPS;
     let partition = if has_no_jumps || partition.clock == Timestamp::default() {
         PartitionRow {
             clock: partition.clock.max(command.anchor),

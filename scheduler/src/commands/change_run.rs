@@ -50,7 +50,7 @@ pub fn change_once<R: Rows>(
     call: CallIdentity,
     change: impl FnOnce(&mut ApplyContext<'_, R>, Run) -> Result<Reply, Fault>,
 ) -> Result<Reply, Fault> {
-    let run_remembers_calls = context.level < levels::RELEASE_0_1_1;
+    let run_remembers_calls = context.level < levels::CALLS_IN_OWN_ROWS;
     match call.look_up(context)? {
         CallLookup::New => {}
         CallLookup::Repeat(_) => return run_status::current(context, call.run()),
@@ -121,7 +121,8 @@ pub fn cancel_open<R: Rows>(
         return Ok(entities::repair::not_now(&run, why));
     }
     if run.is_ending() {
-        return if run.is_paused_or_quarantined() && context.level >= levels::RELEASE_0_1_1 {
+        return if run.is_paused_or_quarantined() && context.level >= levels::HELD_END_REFUSES_CANCEL
+        {
             Ok(already_ending(&run).into())
         } else {
             store(context, run) // the end that came first counts
@@ -281,7 +282,7 @@ pub fn resume_run<R: Rows>(
     run: &mut Run,
     reason: &str,
 ) -> Result<(), Fault> {
-    let note = if reason.trim().is_empty() || context.level < levels::RELEASE_0_1_1 {
+    let note = if reason.trim().is_empty() || context.level < levels::RESUME_REASON_IN_JOURNAL {
         "resumed".to_owned()
     } else {
         format!("resumed: {}", truncated(reason))

@@ -59,7 +59,7 @@ pub fn start_child<R: Rows>(
     let version = match version_for(context, &spec.workflow, &spec.run)? {
         Some(version) => version,
         // The child waits until a worker registers its workflow.
-        None if context.level >= levels::RELEASE_0_2_0 => {
+        None if context.level >= levels::CHILDREN_WAIT_FOR_WORKFLOW => {
             Arc::new(VersionRow::pending(&spec.workflow, &parent.queue))
         }
         None => {
@@ -97,7 +97,10 @@ pub fn start_child<R: Rows>(
     store_part::copy(context, (&parent.id, &child.id), &spec.input)?;
     store_part::require_protocol(&mut child, &spec.input, context.level);
     if let Some(earlier) = earlier {
-        if spec.detached && parent.entity.is_some() && context.level >= levels::RELEASE_0_5_0 {
+        if spec.detached
+            && parent.entity.is_some()
+            && context.level >= levels::REPEATED_CHILD_WARNING
+        {
             parent.add_warnings(&[Warning::of_repeated_child(&spec.run)]);
         }
         delete_earlier_generation(context, &earlier)?;
@@ -151,7 +154,7 @@ fn plan_start<R: Rows>(
         (Some(_), _) if is_self_or_ancestor(context, &spec.run, parent)? => IdUse::Ancestor,
         (Some(open), _) => IdUse::Open(open),
         (None, Some(finished))
-            if context.level >= levels::RELEASE_0_2_0
+            if context.level >= levels::REPAIRED_CHILDREN_ADOPTED
                 && is_repaired(parent, operation, spec, finished) =>
         {
             return Ok(ChildStart::Repaired);

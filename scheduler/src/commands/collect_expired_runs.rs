@@ -227,7 +227,7 @@ fn time_still_needed<R: Rows>(
     context: &ApplyContext<'_, R>,
     run: &FinishedRun,
 ) -> Result<Option<Millis>, Fault> {
-    if context.level < levels::RELEASE_0_5_0 || run.forgotten {
+    if context.level < levels::ENDED_ENTITIES_KEPT || run.forgotten {
         return Ok(None);
     }
     if dead_letters::count(context, &run.id)? > 0 {
@@ -257,7 +257,9 @@ pub fn collect<R: Rows>(context: &mut ApplyContext<'_, R>, id: &RunId) -> Result
     let Some(run) = context.finished(id)? else {
         return Ok(Reply::NothingToDo);
     };
-    if context.level >= levels::RELEASE_0_1_1 && collect_earlier_generations(context, &run)? {
+    if context.level >= levels::OLD_GENERATIONS_DELETED
+        && collect_earlier_generations(context, &run)?
+    {
         let (count, has_more) = (1, true);
         return Ok(Reply::Processed { count, has_more });
     }
@@ -265,7 +267,7 @@ pub fn collect<R: Rows>(context: &mut ApplyContext<'_, R>, id: &RunId) -> Result
         let (count, has_more) = (1, true);
         return Ok(Reply::Processed { count, has_more });
     }
-    let has_batches = !run.forgotten && context.level >= levels::RELEASE_0_3_0;
+    let has_batches = !run.forgotten && context.level >= levels::RETENTION_IN_BATCHES;
     if has_batches
         && (received_signals::delete_batch(context, id)?
             || dead_letters::delete_some(context, id)?

@@ -185,7 +185,7 @@ fn select(run: &Run, command: &CompleteStep, level: FeatureLevel) -> Result<Sele
             format!("it has no open step {step}; `{lists_them}` lists the open ones")
         }
         [(Selected::Undo(operation), _)]
-            if level >= levels::RELEASE_0_1_1 && is_about_step(command) =>
+            if level >= levels::OUTPUT_SETTLES_NO_UNDO && is_about_step(command) =>
         {
             let undo = run.undo(*operation).map_or("", |undo| undo.undo.as_str());
             format!(

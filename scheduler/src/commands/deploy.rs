@@ -26,7 +26,7 @@ pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Deploy) -> Re
         .max(Some(workflow.current));
     let row = Workflow {
         rolled_back_from: highest
-            .filter(|highest| *highest > version && context.level >= levels::RELEASE_0_5_0),
+            .filter(|highest| *highest > version && context.level >= levels::ROLLBACK_REMEMBERED),
         name: name.clone(),
         current: version,
         ramp: None,

@@ -1,6 +1,6 @@
 //! Runs whose journals do not fit the code of a worker: they go to another worker, or are quarantined until one connects.
 //!
-//! From level `RELEASE_0_3_0` on, no run is ready if all workers that serve it have refused it, because nothing would move it
+//! From level `REFUSED_RUNS_QUARANTINED` on, no run is ready if all workers that serve it have refused it, because nothing would move it
 //! and nothing would show that. This is checked whenever such a run is stored, and whenever a session ends or changes.
 
 use std::sync::Arc;
@@ -27,10 +27,13 @@ pub fn record_refusal<R: Rows>(
     difference: String,
 ) -> Result<(), Fault> {
     let row = context.append_journal(run, |row| row.note = Some(difference.clone()));
-    if context.level >= levels::RELEASE_0_3_0 {
+    if context.level >= levels::REFUSED_RUNS_QUARANTINED {
         run.diverged_at = Some(row.seq);
     }
-    if let Some(drive) = run.drive.filter(|_| context.level >= levels::RELEASE_0_2_0) {
+    if let Some(drive) = run
+        .drive
+        .filter(|_| context.level >= levels::DIVERGED_RUNS_MOVE)
+    {
         run.refused_by.push(drive.session);
         if run.refused_by.len() < REFUSALS_MAX && !is_refused_by_all(context, run)? {
             return Ok(());
@@ -46,7 +49,7 @@ pub fn quarantine_if_refused<R: Rows>(
     run: &mut Run,
 ) -> Result<bool, Fault> {
     let was_refused = !run.refused_by.is_empty() && run.status() == Status::Ready;
-    if !was_refused || context.level < levels::RELEASE_0_3_0 {
+    if !was_refused || context.level < levels::REFUSED_RUNS_QUARANTINED {
         return Ok(false);
     }
     // Without any worker, the run waits for one like all others of its version.
@@ -64,7 +67,7 @@ pub fn quarantine_if_refused<R: Rows>(
 
 /// Checks all ready runs after the workers have changed. Each run has a savepoint of its own.
 pub fn quarantine_refused_runs<R: Rows>(context: &mut ApplyContext<'_, R>) -> Result<(), Fault> {
-    if context.level < levels::RELEASE_0_3_0 {
+    if context.level < levels::REFUSED_RUNS_QUARANTINED {
         return Ok(());
     }
     let ready = &context.indexes().ready;
@@ -106,7 +109,7 @@ pub fn resume_for<R: Rows>(
             let (refused_by, suspects) = (run.refused_by.clone(), run.suspects.clone());
             resume_run(context, &mut run, "another worker has connected")?;
             run.refused_by = refused_by;
-            if context.level >= levels::RELEASE_0_3_0 {
+            if context.level >= levels::SUSPECTS_OUTLAST_NEW_CODE {
                 run.suspects = suspects; // otherwise the run could kill one fitting worker after the other
             }
             store_or_finish(context, run)?;

@@ -27,7 +27,7 @@ pub fn note<R: Rows>(
     earlier: &FinishedRun,
     copied_rows: Seq,
 ) -> Result<(), Fault> {
-    if context.level < levels::RELEASE_0_2_0 || earlier.forgotten {
+    if context.level < levels::EARLIER_FAILURES_NOTED || earlier.forgotten {
         return Ok(());
     }
     let first = first_note(

@@ -66,7 +66,7 @@ pub fn replace<R: Rows>(
     ended: &FinishedRun,
     is_restart: bool,
 ) -> Result<(), Fault> {
-    if context.level < levels::RELEASE_0_2_0 {
+    if context.level < levels::EARLIER_GENERATION_KEPT {
         return Ok(());
     }
     let older = before(context, &ended.id, ended.generation)?;

@@ -27,7 +27,7 @@ use crate::{
 const OUTDATED_MAX: usize = 8;
 
 pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, emit: &Emit) -> Result<Reply, Fault> {
-    if context.level < levels::RELEASE_0_3_0 {
+    if context.level < levels::REQUESTS_AND_STREAMS {
         return Ok(Rejected::needs_requests_and_streams().into());
     }
     if emit.pieces.len() > bounds::INLINE_PAYLOAD_BYTES_MAX {
@@ -40,7 +40,7 @@ pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, emit: &Emit) -> Result<
     // The result of an attempt must not count without its last pieces.
     let late = run
         .as_ref()
-        .filter(|_| context.level >= levels::RELEASE_0_5_0);
+        .filter(|_| context.level >= levels::LATE_BATCHES);
     let work = work.or_else(|| work_that_may_report(context, late?, operation, fence));
     let (Some(run), Some(work)) = (run, work) else {
         return Ok(Rejected::StaleFence(fence).into());
@@ -186,7 +186,7 @@ pub fn rows_of<R: ReadRows>(rows: &R, run: &RunId) -> Result<u64, Fault> {
 
 /// Lets readers of a generation whose data is deleted learn this after the next generation has begun.
 pub fn remember_as_deleted<R: Rows>(context: &mut ApplyContext<'_, R>, run: &FinishedRun) {
-    if run.forgotten && context.level >= levels::RELEASE_0_3_0 {
+    if run.forgotten && context.level >= levels::REQUESTS_AND_STREAMS {
         let streams = Streams {
             forgotten: run.generation,
             ..Streams::default()

@@ -38,7 +38,7 @@ pub fn store_or_finish<R: Rows>(
     let run = Arc::make_mut(&mut row);
     run.lift_pause_for_stops();
     release_paused_run(context, run)?;
-    if context.level >= levels::RELEASE_0_1_1 {
+    if context.level >= levels::UNUSED_PLACES_FREED {
         free_unused_places(context, run)?;
     }
     advance_maps(context, run)?;
@@ -53,7 +53,7 @@ pub fn store_or_finish<R: Rows>(
             run.drive = None; // steps on other workers are reported without a driver
         }
         schedule_next_undo(context, run)?;
-        if context.level >= levels::RELEASE_0_4_0 {
+        if context.level >= levels::SLOW_STOPS_PAUSE {
             run.watch_stops(context.now);
         }
         let undo_is_left = run.undos.iter().any(|undo| run.must_undo(undo));
@@ -77,7 +77,7 @@ fn undo_needless_completion<R: Rows>(
     run: &mut Run,
 ) -> Result<(), Fault> {
     let completes = matches!(&run.mode, Mode::Undoing { end } if matches!(end, End::Completed(_)));
-    if !completes || context.level < levels::RELEASE_0_2_0 {
+    if !completes || context.level < levels::COMPLETED_CHILDREN_UNDONE {
         return Ok(());
     }
     let all = OperationNo(0)..OperationNo(u32::MAX);
@@ -93,7 +93,7 @@ fn undo_needless_completion<R: Rows>(
 
 /// Ends a run, and gives its result to the run that waits for it.
 pub fn finish<R: Rows>(context: &mut ApplyContext<'_, R>, run: Run, end: End) -> Result<(), Fault> {
-    if run.generation > Generation(1) && context.level >= levels::RELEASE_0_1_1 {
+    if run.generation > Generation(1) && context.level >= levels::OLD_GENERATIONS_DELETED {
         delete_earlier_generations(context, &run)?;
     }
     let parent = run.parent_run.clone().filter(|parent| !parent.detached);

@@ -65,7 +65,7 @@ pub fn restart_idle_time<R: Rows>(context: &ApplyContext<'_, R>, run: &mut Run) 
     if let Some(entity) = run
         .entity
         .as_mut()
-        .filter(|_| context.level >= levels::RELEASE_0_5_0)
+        .filter(|_| context.level >= levels::IDLE_TIME_RESTARTS)
     {
         begin_idle_time(context, entity);
     }

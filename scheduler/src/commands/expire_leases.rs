@@ -212,7 +212,7 @@ fn expire_attempt<R: Rows>(
         not_yet: false,
     };
     let failure = failed_attempts::describe(context, &run, work, (TIMED_OUT, why))?;
-    if context.level >= levels::RELEASE_0_2_0 {
+    if context.level >= levels::LATE_REPORTS {
         remember_failed_lease(&mut run, work);
     }
     match work {

@@ -69,7 +69,7 @@ fn throttled_for(outcome: &AttemptOutcome) -> Option<Millis> {
 }
 
 fn traceback_of<R: Rows>(context: &ApplyContext<'_, R>, result: &StepResult) -> String {
-    if context.level < levels::RELEASE_0_3_0 {
+    if context.level < levels::TRACEBACKS_KEPT {
         return String::new();
     }
     truncated_to(&result.traceback, TRACEBACK_BYTES_MAX)
@@ -102,7 +102,7 @@ pub fn describe<R: Rows>(
     (code, message): (&str, &str),
 ) -> Result<Option<Failure>, Fault> {
     let found = match *work {
-        _ if context.level < levels::RELEASE_0_2_0 => None,
+        _ if context.level < levels::FAILED_ATTEMPTS_KEPT => None,
         Work::Run(_) => None,
         Work::Step(_, operation) if code == LOST && run.is_withdrawn(operation) => None,
         Work::Step(_, operation) => run.step(operation).map(|step| {
@@ -205,7 +205,7 @@ pub fn store<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run, failure:
         context.emit(Effect::AttemptFailed(lease));
     }
     rows.retain(|row| *row >= first_row(run.failure_rows));
-    let first_kept = if context.level >= levels::RELEASE_0_3_0 {
+    let first_kept = if context.level >= levels::FIRST_FAILED_ATTEMPTS_KEPT {
         FIRST_FAILED_ATTEMPTS_MAX
     } else {
         0

@@ -99,7 +99,7 @@ fn fire_run<R: Rows>(context: &mut ApplyContext<'_, R>, id: &RunId) -> Result<Re
         }
         Mode::Scheduled { .. } => {
             run.mode = Mode::Live;
-            if context.level >= levels::RELEASE_0_1_1 {
+            if context.level >= levels::READY_FROM_START_TIME {
                 run.ready_since = None; // a pause before the start time has set it
             }
             trouble::take_current_version(context, &mut run)?;
@@ -126,13 +126,13 @@ fn fire_run<R: Rows>(context: &mut ApplyContext<'_, R>, id: &RunId) -> Result<Re
 }
 
 fn time_out_run<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run) -> Result<(), Fault> {
-    let activity = if context.level >= levels::RELEASE_0_1_1 {
+    let activity = if context.level >= levels::TIMEOUT_FROM_START_TIME {
         explain::activity_at_timeout(run, context.now)
     } else {
         String::new()
     };
     let note = Delivery::note("the run's own time ran out");
-    if context.level >= levels::RELEASE_0_3_0 {
+    if context.level >= levels::TIMEOUT_CANCELS_FUNCTION {
         let why = "the run timed out";
         let cancel = Some(why.to_owned());
         cancel_function(context, run, Delivery { cancel, ..note }, why);

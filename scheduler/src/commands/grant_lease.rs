@@ -59,7 +59,7 @@ pub fn apply<R: Rows>(
             if run.newest_fence.is_none() {
                 run.withdraws_dropped = session.protocol >= Protocol::WITHDRAWS_DROPPED;
             }
-            if run.queue != session.queue && context.level >= levels::RELEASE_0_1_1 {
+            if run.queue != session.queue && context.level >= levels::QUEUE_OF_LAST_DRIVER {
                 run.queue = session.queue.clone();
                 check_limits_again(context, run); // its workers may execute other steps
             }

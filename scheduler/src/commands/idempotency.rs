@@ -93,10 +93,10 @@ impl CallIdentity {
         Ok(earlier.is_some_and(|call| self.is_repeat_of(&call)))
     }
 
-    /// Below level `RELEASE_0_1_1` every call is new here, because the run itself remembers its calls.
+    /// Below level `CALLS_IN_OWN_ROWS` every call is new here, because the run itself remembers its calls.
     pub fn look_up<R: Rows>(&self, context: &ApplyContext<'_, R>) -> Result<CallLookup, Fault> {
         let key = self.key.as_ref();
-        let Some(key) = key.filter(|_| context.level >= levels::RELEASE_0_1_1) else {
+        let Some(key) = key.filter(|_| context.level >= levels::CALLS_IN_OWN_ROWS) else {
             return Ok(CallLookup::New);
         };
         let now = context.steady_now;
@@ -266,7 +266,8 @@ pub fn change_cluster_once<R: Rows>(
     change: impl FnOnce(&mut ApplyContext<'_, R>) -> Result<Reply, Fault>,
 ) -> Result<Reply, Fault> {
     let identity = ClusterCallIdentity::of(command);
-    let Some(identity) = identity.filter(|_| context.level >= levels::RELEASE_0_1_1) else {
+    let Some(identity) = identity.filter(|_| context.level >= levels::CLUSTER_CALLS_REMEMBERED)
+    else {
         return change(context);
     };
     if let Some(first) = identity.find_first(context, context.steady_now)? {

@@ -120,13 +120,14 @@ pub fn open_limits<R: Rows>(
     let Some(step) = run.step(operation).filter(|_| run.is_live()) else {
         return Ok(None); // a paused run takes no place
     };
-    if step.is_local() && run.is_drive_interrupted() && context.level >= levels::RELEASE_0_1_1 {
+    if step.is_local() && run.is_drive_interrupted() && context.level >= levels::UNUSED_PLACES_FREED
+    {
         return Ok(None); // neither does a step that this driver does not get any more
     }
     if step.arrival().is_none() {
         return Ok(None);
     }
-    if context.level >= levels::RELEASE_0_1_1 {
+    if context.level >= levels::LIMIT_FAMILIES {
         limit_families::tidy(context, &step.limits)?; // their families may have changed a moment ago
     }
     let now = context.now;

@@ -39,7 +39,7 @@ pub fn assign<R: Rows>(
     run: &mut Run,
     operation: OperationNo,
 ) -> Result<(), Fault> {
-    if context.level < levels::RELEASE_0_4_0 {
+    if context.level < levels::TENANTS {
         return Ok(());
     }
     let step = run.step(operation);

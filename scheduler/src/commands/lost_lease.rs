@@ -85,7 +85,7 @@ pub fn decide_lost_step<R: Rows>(
     let Some(step) = run.step_mut(operation) else {
         return Ok(None);
     };
-    if context.level >= levels::RELEASE_0_2_0 {
+    if context.level >= levels::LATE_REPORTS {
         step.attempts.lose_lease(step.phase, false);
     }
     step.attempts.set_error(why);
@@ -99,7 +99,7 @@ pub fn decide_lost_step<R: Rows>(
             let attempt = step.attempts.count;
             let why =
                 format!("attempt {attempt} may have happened and must not be repeated: {why}");
-            if step.retry.give_up != GiveUp::Pause && context.level >= levels::RELEASE_0_2_0 {
+            if step.retry.give_up != GiveUp::Pause && context.level >= levels::LOST_STEPS_MAY_FAIL {
                 step.attempts.failures = step.attempts.failures.saturating_add(1);
                 let why = truncated(&why);
                 return fail_step(context, run, operation, OUTCOME_UNKNOWN, why).map(Some);
@@ -180,7 +180,7 @@ pub fn record_lost_worker<R: Rows>(
     if run.suspects.len() >= LOSSES_BEFORE_QUARANTINE {
         let lost: Vec<&str> = run.suspects.iter().map(ProcessId::as_str).collect();
         let (count, lost) = (lost.len(), lost.join(", "));
-        let evidence = if context.level >= levels::RELEASE_0_2_0 {
+        let evidence = if context.level >= levels::LOST_WORKERS_REWORDED {
             format!("{count} {LOST_WORKERS}: {lost}")
         } else {
             format!("its worker died {count} times: {lost}")

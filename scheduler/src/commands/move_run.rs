@@ -31,7 +31,7 @@ fn move_run<R: Rows>(
 ) -> Result<Reply, Fault> {
     let option = command
         .option
-        .filter(|_| context.level >= levels::RELEASE_0_4_0);
+        .filter(|_| context.level >= levels::MOVE_OPTIONS);
     if run.version == command.version && option.is_none() {
         return Ok(Reply::Changed(run.status()));
     }
@@ -76,7 +76,7 @@ fn move_now<R: Rows>(
         run.version, version.version
     );
     pin(context, run, version, note);
-    if context.level >= levels::RELEASE_0_4_0 && run.is_live() && run.is_receiving() {
+    if context.level >= levels::RECEIVES_FOLLOW_CODE && run.is_live() && run.is_receiving() {
         run.wake(context.now); // the new code may receive other requests
     }
     Ok(())
@@ -92,7 +92,7 @@ pub fn pin<R: Rows>(
     run.version = version.version;
     run.queue = version.queue.clone();
     run.cached = None; // the worker that keeps the function in memory has the old code
-    if context.level >= levels::RELEASE_0_3_0 {
+    if context.level >= levels::MOVE_FORGETS_REFUSALS {
         run.refused_by.clear(); // the same workers may have other code for this version
     }
     context.append_journal(run, |row| row.note = Some(note));

@@ -93,7 +93,7 @@ pub fn rename_receives<R: Rows>(
     run: &mut Run,
     receives: &[(OperationNo, Vec<Name>)],
 ) -> Result<(), Fault> {
-    if receives.is_empty() || context.level < levels::RELEASE_0_4_0 {
+    if receives.is_empty() || context.level < levels::RECEIVES_FOLLOW_CODE {
         return Ok(());
     }
     for (operation, new_names) in receives {
@@ -244,7 +244,7 @@ pub fn refuse<R: Rows>(
     number: u64,
     mut refusal: Refusal,
 ) -> Result<(), Fault> {
-    if context.level < levels::RELEASE_0_5_0 {
+    if context.level < levels::DEAD_LETTERS {
         return settle(context, run, number, refusal.outcome());
     }
     let is_overtaken = run

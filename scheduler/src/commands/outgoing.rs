@@ -91,7 +91,7 @@ pub fn send<R: Rows>(
         undo_attempt: None,
         withdraw_at: step.timeout.map(|timeout| due.after(timeout)),
         // A request that sends itself again each month would stay in one trace for years.
-        parent: parent.filter(|_| due == context.now && context.level >= levels::RELEASE_0_5_0),
+        parent: parent.filter(|_| due == context.now && context.level >= levels::REQUEST_SPANS),
         tenant: run.order.tenant.clone(),
     };
     let ticket = context.next_ticket();
@@ -166,7 +166,7 @@ pub fn send_undo<R: Rows>(
         withdraw_at: None,
         parent: run
             .caller_span()
-            .filter(|_| context.level >= levels::RELEASE_0_5_0),
+            .filter(|_| context.level >= levels::REQUEST_SPANS),
         tenant: run.order.tenant.clone(),
     };
     store(context, key, request);
@@ -260,7 +260,7 @@ fn warn_if_unseen<R: Rows>(
 ) {
     let is_unseen = run.is_ending() || run.step(operation).is_some_and(|step| step.withdrawn);
     let stays_done = matches!(reply, RequestReply::Value(_)) && run.undo(operation).is_none();
-    if is_unseen && stays_done && context.level >= levels::RELEASE_0_5_0 {
+    if is_unseen && stays_done && context.level >= levels::UNSEEN_REPLY_WARNING {
         run.add_warnings(&[Warning::of_unseen_reply(
             &request.spec.run,
             &request.spec.name,

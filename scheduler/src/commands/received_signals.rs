@@ -91,14 +91,14 @@ pub fn remember<R: Rows>(
     signal: &Signal,
 ) -> Result<(), Fault> {
     let id = run.id.clone();
-    if context.level < levels::RELEASE_0_1_1 {
+    if context.level < levels::SIGNAL_DIGESTS {
         context.put(Key::ReceivedSignal(id, signal.id.clone()), Row::Mark);
         return Ok(());
     }
     let identity = identity_of(signal);
     let row = Row::SignalDigest(digest(&[&signal.payload]));
     if run.lasting_signals < bounds::LASTING_SIGNALS_MAX {
-        run.lasting_signals += u32::from(context.level >= levels::RELEASE_0_3_0);
+        run.lasting_signals += u32::from(context.level >= levels::OLD_SIGNALS_FORGOTTEN);
         context.put(Key::ReceivedSignal(id, identity), row);
         return Ok(());
     }

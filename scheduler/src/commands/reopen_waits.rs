@@ -27,7 +27,7 @@ pub fn reopen_waits<R: Rows>(
     run: &mut Run,
     advance: &Advance,
 ) -> Result<(), Fault> {
-    if context.level < levels::RELEASE_0_1_1 {
+    if context.level < levels::WAITS_REOPEN {
         return Ok(());
     }
     for (operation, why) in &advance.unreadable {
@@ -55,7 +55,7 @@ fn reopen_wait<R: Rows>(
     }
     if let OperationKind::Receive { names, .. } = &mut operation.kind
         && let Some((_, in_code)) = advance.receives.iter().find(|(at, _)| *at == number)
-        && context.level >= levels::RELEASE_0_4_0
+        && context.level >= levels::RECEIVES_FOLLOW_CODE
     {
         names.clone_from(in_code);
     }

@@ -48,7 +48,7 @@ pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Report) -> Re
         return Ok(rejected.into());
     }
     let mut run = Arc::unwrap_or_clone(run);
-    if context.level >= levels::RELEASE_0_1_1 {
+    if context.level >= levels::REPORTS_REMEMBERED {
         run.remember_report(result.fence);
         if large.is_some() {
             run.protocol = run.protocol.max(large_payload::PROTOCOL);

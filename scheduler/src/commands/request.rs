@@ -86,7 +86,7 @@ pub fn send<R: Rows>(
 }
 
 fn check<R: Rows>(context: &ApplyContext<'_, R>, request: &SendRequest) -> Option<Rejected> {
-    if context.level < levels::RELEASE_0_3_0 {
+    if context.level < levels::REQUESTS_AND_STREAMS {
         return Some(Rejected::needs_requests_and_streams());
     }
     let bytes = request.input.len();
@@ -105,7 +105,7 @@ fn sender_of<'r, R: Rows>(
     request
         .sender
         .as_ref()
-        .filter(|_| context.level >= levels::RELEASE_0_5_0)
+        .filter(|_| context.level >= levels::DEAD_LETTERS)
 }
 
 fn is_from<R: Rows>(
@@ -133,7 +133,7 @@ fn check_workflow<R: Rows>(
         .entity
         .as_ref()
         .filter(|meant| **meant != run.workflow)?;
-    (run.entity.is_some() && context.level >= levels::RELEASE_0_5_0)
+    (run.entity.is_some() && context.level >= levels::ENTITY_KIND_CHECKED)
         .then(|| other_entity(&run.id, &run.workflow, meant))
 }
 
@@ -159,7 +159,7 @@ fn send_to_open_run<R: Rows>(
 ) -> Result<Reply, Fault> {
     let open = &run.open_requests;
     let is_awaited = || {
-        context.level >= levels::RELEASE_0_4_0
+        context.level >= levels::FULL_QUEUE_ADMITS_AWAITED
             && run.admits_past_queue(&request.name, &request.input)
     };
     let is_held_back = match sender_of(context, request) {
@@ -264,7 +264,7 @@ fn input_of<R: Rows>(context: &ApplyContext<'_, R>, request: &SendRequest) -> Re
     RequestInput {
         id: request.id.clone(),
         input: request.input.clone(),
-        arrived: if context.level >= levels::RELEASE_0_4_0 {
+        arrived: if context.level >= levels::ORDER_OF_ARRIVAL {
             context.now
         } else {
             Timestamp(0)
@@ -281,7 +281,7 @@ fn queue<R: Rows>(
 ) -> Result<(), Fault> {
     let mut input = input_of(context, request);
     input.sender.take_if(|_| run.entity.is_none());
-    let is_traced = run.entity.is_some() && context.level >= levels::RELEASE_0_5_0;
+    let is_traced = run.entity.is_some() && context.level >= levels::REQUEST_SPANS;
     open_requests::add(context, &mut run, input, record).parent =
         request.parent.filter(|_| is_traced);
     let outcomes = open_requests::serve_receives(context, &mut run)?;
@@ -296,7 +296,7 @@ fn queue<R: Rows>(
 
 /// Whether the worker that has opened the receives of a run is gone. The code of the next one may receive more.
 fn may_have_new_names<R: Rows>(context: &ApplyContext<'_, R>, run: &Run) -> Result<bool, Fault> {
-    if context.level < levels::RELEASE_0_4_0 || !run.is_live() || !run.is_receiving() {
+    if context.level < levels::RECEIVES_FOLLOW_CODE || !run.is_live() || !run.is_receiving() {
         return Ok(false);
     }
     let Some(cached) = run.cached else {
@@ -312,7 +312,7 @@ pub fn withdraw<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     request: &WithdrawRequest,
 ) -> Result<Reply, Fault> {
-    if context.level < levels::RELEASE_0_3_0 {
+    if context.level < levels::REQUESTS_AND_STREAMS {
         return Ok(Rejected::needs_requests_and_streams().into());
     }
     let run = match views::run(context, &request.run)? {

@@ -58,9 +58,9 @@ pub fn apply<R: Rows>(
     })
 }
 
-/// Whether the steps have never begun. Below level `RELEASE_0_1_1`, all of them count as begun.
+/// Whether the steps have never begun. Below level `UNBEGUN_STEPS_RETURNED`, all of them count as begun.
 fn is_unbegun<R: Rows>(context: &ApplyContext<'_, R>, command: &ReturnLeases) -> bool {
-    command.unbegun && context.level >= levels::RELEASE_0_1_1
+    command.unbegun && context.level >= levels::UNBEGUN_STEPS_RETURNED
 }
 
 /// Returns everything that is still leased to a session.

@@ -27,11 +27,11 @@ pub fn apply<R: Rows>(
     let spec = Some(spec).filter(LimitSpec::is_restrictive);
     // The first releases have accepted such names, so limits that exist can still be changed.
     let is_new = previous.is_none() && spec.is_some();
-    if is_new && name.has_misplaced_star() && context.level >= levels::RELEASE_0_1_1 {
+    if is_new && name.has_misplaced_star() && context.level >= levels::LIMIT_FAMILIES {
         return Ok(misplaced_star(name).into());
     }
     let now = context.now;
-    if context.level >= levels::RELEASE_0_1_1
+    if context.level >= levels::SETTING_OPENS_LIMIT
         && let Some(mut limit) = context.limit(name)?
     {
         limit.open(now); // a step may have closed it for years

@@ -24,7 +24,7 @@ pub fn apply<R: Rows>(
         }
         .into());
     }
-    if command.partitions > 0 && context.level >= levels::RELEASE_0_4_0 {
+    if command.partitions > 0 && context.level >= levels::TROUBLE_WORKFLOWS {
         context.put(Key::PartitionCount, Row::Count(command.partitions));
     }
     let key = Key::Setting(command.name.clone());

@@ -77,7 +77,7 @@ fn check_buffer<R: Rows>(
     let (signals, mut bytes) = run.buffered;
     let mut is_full = signals as usize >= bounds::SIGNALS_PER_RUN_MAX
         || bytes + payload.len() as u64 > bounds::SIGNAL_BYTES_PER_RUN_MAX as u64;
-    if context.level >= levels::RELEASE_0_1_1
+    if context.level >= levels::LARGE_PAYLOADS
         && let Some(large) = PayloadId::parse(payload)
     {
         let buffered = large_payloads(context, run)?;
@@ -136,7 +136,7 @@ pub fn delete_unread<R: Rows>(
     }
     let first = Key::Signal(run.id.clone(), Name::from_stored(""), (0, 0));
     let signals = KeyRange::starting_at(first, PrefixDepth::One);
-    if context.level >= levels::RELEASE_0_3_0 {
+    if context.level >= levels::UNREAD_SIGNAL_WARNINGS {
         let mut counts: BTreeMap<Name, u32> = BTreeMap::new();
         context.scan(&signals, &mut |key, _| {
             if let Key::Signal(_, name, _) = key {
@@ -182,7 +182,7 @@ pub fn put_back<R: Rows>(
     } else {
         context.next_ticket()
     };
-    if context.level >= levels::RELEASE_0_4_0 {
+    if context.level >= levels::ORDER_OF_ARRIVAL {
         ticket = ticket.min(arrival);
     }
     run.buffered.0 += 1;

@@ -33,7 +33,7 @@ use crate::{
 /// The reply to a repeated start has the generation and the version of the first one. Any other start takes
 /// effect in `start_or_attach_to`.
 pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Start) -> Result<Reply, Fault> {
-    if command.order.overlap.is_some() && context.level < levels::RELEASE_0_4_0 {
+    if command.order.overlap.is_some() && context.level < levels::START_OVERLAPS {
         // Members with an earlier release do not see the rule.
         let mut plain = command.clone();
         plain.order.overlap = None;
@@ -41,7 +41,7 @@ pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Start) -> Res
     }
     let returns_run = matches!(command.if_ended, IfEnded::ReturnResult);
     let request = command.request.as_ref();
-    let Some(request) = request.filter(|_| context.level >= levels::RELEASE_0_1_1) else {
+    let Some(request) = request.filter(|_| context.level >= levels::STARTS_REMEMBERED) else {
         let run = views::run(context, &command.run)?;
         return start_or_attach_to(context, command, run);
     };
@@ -152,9 +152,9 @@ pub fn digest_of(command: &Start, order: &RunOrder) -> Digest {
 
 /// The order that a start asks for. Earlier releases do not know it.
 fn order_of(command: &Start, level: FeatureLevel) -> RunOrder {
-    if level >= levels::RELEASE_0_4_0 {
+    if level >= levels::TENANTS {
         command.order.clone()
-    } else if level >= levels::RELEASE_0_1_1 {
+    } else if level >= levels::SERIAL_KEYS_AND_PRIORITIES {
         RunOrder {
             tenant: None,
             overlap: None,
@@ -288,7 +288,7 @@ fn attach_to_open_run<R: Rows>(
     run: &Run,
 ) -> Result<Reply, Fault> {
     let same_input = is_same_input(command, (run.digest, run.value_digest));
-    let sends_signal = command.signal.is_some() && context.level >= levels::RELEASE_0_1_1;
+    let sends_signal = command.signal.is_some() && context.level >= levels::SIGNAL_WITH_OTHER_INPUT;
     if run.workflow != command.workflow || !(same_input || sends_signal) {
         return Ok(Rejected::IdConflict(command.run.clone()).into());
     }
@@ -363,11 +363,11 @@ fn reply_for_finished_run(
         && has_failed
         && !has_rule
         && run.journal_rows.0 <= 1
-        && level >= levels::RELEASE_0_1_1
+        && level >= levels::UNUSED_RUN_REPLACED
     {
         return None;
     }
-    let sends_signal = command.signal.is_some() && level >= levels::RELEASE_0_1_1;
+    let sends_signal = command.signal.is_some() && level >= levels::SIGNAL_WITH_OTHER_INPUT;
     let wants_retry = command.if_ended == IfEnded::RetryFailed && has_failed;
     let is_only_signal = sends_signal && !wants_retry && run.workflow == command.workflow;
     match command.if_ended {
@@ -423,9 +423,9 @@ fn start_run<R: Rows>(
     let value_digest = command.value_digest;
     let mut run = Run {
         digest: command.digest,
-        value_digest: value_digest.filter(|_| context.level >= levels::RELEASE_0_1_1),
+        value_digest: value_digest.filter(|_| context.level >= levels::INPUTS_COMPARED_BY_VALUE),
         due: timeout.map(|timeout| starts_at.unwrap_or(now).after(timeout)),
-        timeout: timeout.filter(|_| context.level >= levels::RELEASE_0_1_1),
+        timeout: timeout.filter(|_| context.level >= levels::TIMEOUT_REMEMBERED),
         mode: starts_at.map_or(Mode::Live, |at| Mode::Scheduled { at }),
         ready_since: starts_at.is_none().then_some(now),
         attributes: command.attributes.iter().cloned().collect(),
@@ -434,7 +434,7 @@ fn start_run<R: Rows>(
         merged_starts: earlier.map_or(0, |earlier| earlier.merged_starts),
         ..Run::new(command.run.clone(), generation, version, now)
     };
-    if context.level >= levels::RELEASE_0_1_1 {
+    if context.level >= levels::RUN_WARNINGS {
         run.add_warnings(&command.warnings);
     }
     let has_same_input = earlier

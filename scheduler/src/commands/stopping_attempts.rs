@@ -33,7 +33,7 @@ pub fn keep_places<R: Rows>(
     let Some(lease) = step.attempts.lease().copied() else {
         return Ok(());
     };
-    if context.level < levels::RELEASE_0_3_0 {
+    if context.level < levels::STOPPING_ATTEMPTS_KEEP_PLACES {
         return Ok(());
     }
     let Some(session) = context.session(lease.session)? else {

@@ -62,7 +62,7 @@ pub fn find_incomplete<R: Rows>(
     run: &RunId,
     payloads: impl IntoIterator<Item = PayloadId>,
 ) -> Result<Option<Rejected>, Fault> {
-    if context.level < levels::RELEASE_0_1_1 {
+    if context.level < levels::LARGE_PAYLOADS {
         return Ok(None);
     }
     for payload in payloads {
@@ -116,7 +116,7 @@ pub fn store_whole<R: Rows>(
 
 /// Reserves the run for workers that can receive this payload.
 pub fn require_protocol(run: &mut Run, payload: &[u8], level: FeatureLevel) {
-    if level >= levels::RELEASE_0_1_1 && PayloadId::parse(payload).is_some() {
+    if level >= levels::LARGE_PAYLOADS && PayloadId::parse(payload).is_some() {
         run.protocol = run.protocol.max(large_payload::PROTOCOL);
     }
 }

@@ -188,7 +188,7 @@ fn decide_undo<R: Rows>(
     let requested = match outcome {
         AttemptOutcome::Done(_) => return complete_undo(context, run, operation),
         AttemptOutcome::Stopped => {
-            if context.level >= levels::RELEASE_0_2_0 {
+            if context.level >= levels::LATE_REPORTS {
                 attempts.lose_lease(Phase::Body, false);
             }
             return attempts.schedule(now);
@@ -198,7 +198,7 @@ fn decide_undo<R: Rows>(
             return pause_for_undo(run, operation);
         }
         // The undo may have happened, and repeating it may repeat its effect.
-        AttemptOutcome::Unsure(message) if context.level >= levels::RELEASE_0_1_1 => {
+        AttemptOutcome::Unsure(message) if context.level >= levels::UNSURE_ATTEMPTS_HELD => {
             attempts.hold(message, now);
             return pause_for_undo(run, operation);
         }

@@ -21,7 +21,7 @@ pub fn upgrade<R: Rows>(
     advance: &Advance,
     state: &Bytes,
 ) -> Result<(), Fault> {
-    if context.level < levels::RELEASE_0_4_0 {
+    if context.level < levels::UPGRADE_AT_FOLD {
         return Ok(());
     }
     let version = match run.folded.next_version.take() {

@@ -40,7 +40,7 @@ pub struct MoveRun {
     /// The number of journal rows that were replayed. If the run has more by now, it does not move.
     pub journal_rows: Seq,
     pub request: Option<RequestId>,
-    /// Needs level `RELEASE_0_4_0`.
+    /// Needs level `MOVE_OPTIONS`.
     pub option: Option<MoveOption>,
 }
 
@@ -83,9 +83,9 @@ pub enum RestartPoint {
     /// This step and everything that the workflow requested after it.
     Step(StepSelector),
     /// What has failed or was undone, and everything that the workflow requested after it had seen that. Needs level
-    /// `RELEASE_0_2_0`.
+    /// `RESTARTS_FROM_FAILURE`.
     Failure,
-    /// The same for the earlier generation, whose folded state was left behind. Needs level `RELEASE_0_4_0`.
+    /// The same for the earlier generation, whose folded state was left behind. Needs level `RESTARTS_FROM_FOLD`.
     EarlierFailure,
 }
 

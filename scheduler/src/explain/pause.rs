@@ -43,7 +43,7 @@ pub fn pause_reason(run: &Run, stored: &str) -> String {
             ),
         },
     };
-    // Below level `RELEASE_0_1_1`, "1 attempts" is stored. The error at the end may be empty.
+    // Below level `ONE_ATTEMPT_IN_SINGULAR`, "1 attempts" is stored. The error at the end may be empty.
     let reason = reason.replacen(
         " gave up after 1 attempts: ",
         " gave up after 1 attempt: ",

@@ -26,7 +26,7 @@ pub(super) fn json(run: &AnyRun, now: Timestamp, level: FeatureLevel) -> String 
     let summary = run.summary();
     let status = summary.status.to_string().replace(' ', "_");
     let mut cause = Cause::of(run);
-    if level >= levels::RELEASE_0_5_0 {
+    if level >= levels::NOTICES_WITHOUT_DETAILS {
         cause.message = details::for_people(&cause.message).into_owned();
     }
     write_notice(&summary, &status, &cause, now)

@@ -96,7 +96,7 @@ pub struct OpenRequest {
     pub parent: Option<ParentSpan>,
 }
 
-/// How a request has got into the queue of an entity. Other runs do not record this, nor do levels below `RELEASE_0_5_0`.
+/// How a request has got into the queue of an entity. Other runs do not record this, nor do levels below `DEAD_LETTERS`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum RequestSource {
     #[default]
@@ -201,7 +201,7 @@ impl OpenRequest {
 pub struct RequestInput {
     pub id: RequestId,
     pub input: Bytes,
-    /// 0 below level `RELEASE_0_4_0`.
+    /// 0 below level `ORDER_OF_ARRIVAL`.
     pub arrived: Timestamp,
     /// Recorded like `RequestSource`.
     pub sender: Option<Sender>,

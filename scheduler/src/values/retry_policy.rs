@@ -54,7 +54,7 @@ pub enum Jitter {
 
 impl Jitter {
     pub fn at(level: FeatureLevel) -> Self {
-        if level >= levels::RELEASE_0_1_1 {
+        if level >= levels::BOUNDED_JITTER {
             Self::Bounded
         } else {
             Self::Full

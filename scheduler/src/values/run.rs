@@ -74,9 +74,9 @@ pub struct Run {
     pub started: Timestamp,
     /// When the whole run times out.
     pub due: Option<Timestamp>,
-    /// The most time that the whole run may take. `None` also if it began below level `RELEASE_0_1_1`.
+    /// The most time that the whole run may take. `None` also if it began below level `TIMEOUT_REMEMBERED`.
     pub timeout: Option<Millis>,
-    /// When the steps of an ending run should have stopped. `None` below level `RELEASE_0_4_0`.
+    /// When the steps of an ending run should have stopped. `None` below level `SLOW_STOPS_PAUSE`.
     pub stop_due: Option<Timestamp>,
     pub mode: Mode,
     /// When the run began to wait for a driver. A pause does not reset it.
@@ -86,10 +86,10 @@ pub struct Run {
     pub newest_fence: Option<Fence>,
     pub next_operation: OperationNo,
     pub next_seq: Seq,
-    /// The size of the journal in the memory of a worker. Rows from before level `RELEASE_0_1_1` do not count.
+    /// The size of the journal in the memory of a worker. Rows from before level `JOURNAL_COUNTED` do not count.
     pub journal_bytes: u64,
     /// The number of the newest delivery, maybe to an earlier driver. 0 after a row that was written while there was no
-    /// driver, and below level `RELEASE_0_1_1`.
+    /// driver, and below level `JOURNAL_COUNTED`.
     pub last_delivery: DeliveryNo,
     pub folded: FoldedJournal,
     /// Steps, timers and waits. The items of maps that are in progress are steps as well.
@@ -105,9 +105,9 @@ pub struct Run {
     /// The workers whose code could not replay the journal. They do not get the run again before it has completed a step,
     /// or a person has resumed it.
     pub refused_by: Vec<SessionId>,
-    /// The row of the journal that says why the last of these workers could not replay it. `None` below level `RELEASE_0_3_0`.
+    /// The row of the journal that says why the last of these workers could not replay it. `None` below level `REFUSED_RUNS_QUARANTINED`.
     pub diverged_at: Option<Seq>,
-    /// Some of the steps that have failed for good, the newest first. Empty below level `RELEASE_0_2_0`.
+    /// Some of the steps that have failed for good, the newest first. Empty below level `FAILED_STEPS_REMEMBERED`.
     pub failed_steps: Vec<FailedStep>,
     /// Panics of the workflow code in a row.
     pub panics: u32,
@@ -118,7 +118,7 @@ pub struct Run {
     pub reports: Vec<Fence>,
     /// The number of buffered signals, and the sum of their bytes.
     pub buffered: (u32, u64),
-    /// How many signals have a row under `Key::ReceivedSignal`. Those from before level `RELEASE_0_3_0` do not count.
+    /// How many signals have a row under `Key::ReceivedSignal`. Those from before level `OLD_SIGNALS_FORGOTTEN` do not count.
     pub lasting_signals: u32,
     pub open_requests: OpenRequests,
     pub entity: Option<Box<Entity>>,
@@ -205,7 +205,7 @@ pub struct LastAdvance {
     pub number: AdvanceNo,
     pub reply: Advanced,
     /// The first and the last row of the journal that have the deliveries of the reply. `reply` has
-    /// none then. Below level `RELEASE_0_1_1` it has all of them.
+    /// none then. Below level `DELIVERIES_ONLY_IN_JOURNAL` it has all of them.
     pub delivered: Option<(Seq, Seq)>,
 }
 

@@ -63,7 +63,7 @@ pub struct Attempts {
     /// The time in attempts and backoffs, which `RetryPolicy::give_up_after` limits.
     pub spent: Millis,
     pub last_error: String,
-    /// When the first error occurred, whether a person has requested a retry since or not. `None` below level `RELEASE_0_2_0`.
+    /// When the first error occurred, whether a person has requested a retry since or not. `None` below level `RETRYING_INDEX`.
     pub failing_since: Option<Timestamp>,
     /// The newest progress that an attempt recorded.
     pub progress: Option<Bytes>,
@@ -319,7 +319,7 @@ pub struct Step {
     pub phase: Phase,
     /// Whether the step holds a place at its limits.
     pub admitted: bool,
-    /// Its turn at each of its limits, while it waits for them. Empty below level `RELEASE_0_4_0`.
+    /// Its turn at each of its limits, while it waits for them. Empty below level `TENANTS`.
     pub turns: Vec<u64>,
     /// Set if it is scheduled, but still in the queues of its limits (`commands::limit_calls`).
     pub called: Option<Arrival>,
@@ -484,7 +484,8 @@ pub fn poll_delay(outcome: &AttemptOutcome, level: FeatureLevel) -> Option<Milli
     let AttemptOutcome::Retryable { after, not_yet, .. } = outcome else {
         return None;
     };
-    (*not_yet && level >= levels::RELEASE_0_2_0).then(|| after.unwrap_or(Millis::from_secs(1)))
+    (*not_yet && level >= levels::NOT_YET_IS_NO_FAILURE)
+        .then(|| after.unwrap_or(Millis::from_secs(1)))
 }
 
 /// The code and the message that the workflow sees for a failed attempt.

@@ -123,7 +123,7 @@ impl Index {
 
 /// Whether all runs of `StatusClass::Live` that have an error are in `StatusClass::Retrying`.
 pub(crate) fn has_retrying_index<R: ReadRows + ?Sized>(rows: &R) -> Result<bool, Fault> {
-    Ok(rows.partition()?.unwrap_or_default().level >= levels::RELEASE_0_2_0)
+    Ok(rows.partition()?.unwrap_or_default().level >= levels::RETRYING_INDEX)
 }
 
 pub(super) fn is_open(class: StatusClass) -> bool {

@@ -161,7 +161,7 @@ impl Generator {
             node,
             incarnation: name("i"),
             boot: name(&format!("b{node}")),
-            levels: (levels::RELEASE_0_1_0, levels::NEWEST),
+            levels: (levels::FIRST, levels::NEWEST),
             anchor,
         });
         self.now = self.now.max(anchor);

@@ -131,7 +131,7 @@ impl Http {
         SessionState {
             required: self.api.access.needs_key(),
             own_header: partition
-                .is_some_and(|partition| has_level(&partition, levels::RELEASE_0_4_0)),
+                .is_some_and(|partition| has_level(&partition, levels::SESSION_HEADER)),
             provider: self.provider_info(),
             session,
             ended: None,

@@ -242,7 +242,7 @@ impl ClusterApi {
             if let Some(status) = statuses.get(&node.node).and_then(Option::as_ref) {
                 node.version.clone_from(&status.version);
                 // The first release does not report a level.
-                node.newest_level = status.newest_level.max(levels::RELEASE_0_1_0.0);
+                node.newest_level = status.newest_level.max(levels::FIRST.0);
                 node.disk_free_percent = Some(status.disk_free_percent);
                 node.disk_mark = status.disk_mark;
                 let own = status.nodes.iter().find(|own| own.node == node.node);

@@ -379,17 +379,20 @@ impl ClusterApi {
         call: &Call<v1::SetSettingRequest>,
     ) -> Result<v1::SetSettingReply, Status> {
         let (level, what) = match setting.name.as_str() {
-            LOG_FILTER => (levels::RELEASE_0_2_0, "a log filter for all nodes needs"),
+            LOG_FILTER => (
+                levels::CLUSTER_LOG_FILTER,
+                "a log filter for all nodes needs",
+            ),
             // Older nodes would spread the leaders out of the site again.
-            sites::PREFERRED => (levels::RELEASE_0_4_0, "a preferred site needs"),
+            sites::PREFERRED => (levels::PREFERRED_SITE, "a preferred site needs"),
             "raft.profile" if at_start::is_same(setting.value.trim(), "region") => {
-                (levels::RELEASE_0_4_0, "the profile region needs")
+                (levels::REGION_PROFILE, "the profile region needs")
             }
-            trouble::LOSSES_SETTING => (levels::RELEASE_0_5_0, "notices about losses need"),
+            trouble::LOSSES_SETTING => (levels::LOSSES, "notices about losses need"),
             name if trouble::is_setting(name) => {
-                (levels::RELEASE_0_4_0, "a workflow for trouble needs")
+                (levels::TROUBLE_WORKFLOWS, "a workflow for trouble needs")
             }
-            _ => (levels::RELEASE_0_1_1, "cluster settings need"),
+            _ => (levels::CLUSTER_SETTINGS, "cluster settings need"),
         };
         self.0.verify_level(partition, level, what).await?;
         let mut unknown_workflow = None;
@@ -452,7 +455,7 @@ impl ClusterApi {
         };
         let what = "the retention of a single workflow needs";
         self.0
-            .verify_level(partition, levels::RELEASE_0_2_0, what)
+            .verify_level(partition, levels::RETENTION_PER_WORKFLOW, what)
             .await?;
         let workflow = Name::from_stored(own.workflow);
         let read = self.0.read(partition, Freshness::Linear, move |rows| {

@@ -102,7 +102,7 @@ impl EntitiesApi {
         let change = dead_letters::change(&call.message, action).map_err(status::bad_request)?;
         let partition = self.0.partition_of(&change.run)?;
         self.0
-            .verify_level(&partition, levels::RELEASE_0_5_0, "dead letters need")
+            .verify_level(&partition, levels::DEAD_LETTERS, "dead letters need")
             .await?;
         self.0.verify_run(&partition, &change.run).await?;
         let convert = |reply, position| match reply {

@@ -24,7 +24,7 @@ impl Api {
             return Ok(());
         }
         let what = "limits for the whole cluster need";
-        self.verify_level(partition, levels::RELEASE_0_3_0, what)
+        self.verify_level(partition, levels::CLUSTER_LIMITS, what)
             .await
     }
 

@@ -27,7 +27,7 @@ impl RunsApi {
         let id = restart.run.clone();
         let partition = self.0.partition_of(&id)?;
         self.0
-            .verify_level(&partition, levels::RELEASE_0_1_1, "restarts need")
+            .verify_level(&partition, levels::RESTARTS, "restarts need")
             .await?;
         self.verify_restart_point(&partition, &restart.from).await?;
         // This also refuses a caller whose API key is not meant for the workflow.
@@ -52,9 +52,12 @@ impl RunsApi {
     ) -> Result<(), Status> {
         let (level, what) = match from {
             RestartPoint::Beginning | RestartPoint::Step(_) => return Ok(()),
-            RestartPoint::Failure => (levels::RELEASE_0_2_0, "restarts from a failure need"),
+            RestartPoint::Failure => (
+                levels::RESTARTS_FROM_FAILURE,
+                "restarts from a failure need",
+            ),
             RestartPoint::EarlierFailure => (
-                levels::RELEASE_0_4_0,
+                levels::RESTARTS_FROM_FOLD,
                 "restarts of an earlier generation need",
             ),
         };

@@ -22,7 +22,7 @@ impl Api {
     ) -> Result<(), Status> {
         if start.run.root() != start.run.as_str() {
             let what = "IDs with a ~ need";
-            self.verify_level(partition, levels::RELEASE_0_3_0, what)
+            self.verify_level(partition, levels::IDS_LIKE_CHILDREN, what)
                 .await?;
         }
         if start.order == RunOrder::default() {
@@ -42,15 +42,15 @@ impl Api {
         }
         if start.order.overlap.is_some() {
             let what = "rules for starts that overlap need";
-            self.verify_level(partition, levels::RELEASE_0_4_0, what)
+            self.verify_level(partition, levels::START_OVERLAPS, what)
                 .await?;
         }
         if start.order.tenant.is_some() {
-            self.verify_level(partition, levels::RELEASE_0_4_0, "tenants need")
+            self.verify_level(partition, levels::TENANTS, "tenants need")
                 .await?;
         }
         let what = "serial keys and priorities need";
-        self.verify_level(partition, levels::RELEASE_0_1_1, what)
+        self.verify_level(partition, levels::SERIAL_KEYS_AND_PRIORITIES, what)
             .await
     }
 }

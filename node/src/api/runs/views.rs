@@ -32,7 +32,7 @@ impl RunsApi {
             // The next call of the client may reach an older node, which would not wait.
             let what = "waiting for a view needs";
             self.0
-                .verify_level(&partition, levels::RELEASE_0_3_0, what)
+                .verify_level(&partition, levels::WAITS_FOR_VIEWS, what)
                 .await?;
         }
         let watch = partition.view_watchers.watch(&id);

@@ -67,11 +67,11 @@ impl SchedulesApi {
         let partition = self.partition_of(&name)?;
         let (level, what) = if spec.is_partitioned {
             (
-                levels::RELEASE_0_3_0,
+                levels::SCHEDULES_WITH_PARTITIONS,
                 "schedules in a cluster with several partitions need",
             )
         } else {
-            (levels::RELEASE_0_1_1, "schedules need")
+            (levels::SCHEDULES, "schedules need")
         };
         self.0.verify_level(&partition, level, what).await?;
         let existing = self.read_schedule(&partition, name).await?;
@@ -114,7 +114,7 @@ impl SchedulesApi {
         if spec.input_is_template || !spec.timing.first_time().is_empty() {
             let what = "schedules with a template or a first time need";
             self.0
-                .verify_level(partition, levels::RELEASE_0_2_0, what)
+                .verify_level(partition, levels::SCHEDULE_TEMPLATES_AND_FIRST_TIMES, what)
                 .await?;
         }
         let now = partition.approximate_now();
@@ -144,7 +144,7 @@ impl SchedulesApi {
     ) -> Result<Plan, Status> {
         let what = "updates of schedules need";
         self.0
-            .verify_level(partition, levels::RELEASE_0_2_0, what)
+            .verify_level(partition, levels::SCHEDULE_UPDATES, what)
             .await?;
         let times = times_of_update(existing, &spec, partition.approximate_now());
         let (passed, next) = times.map_err(|error| invalid(&error))?;

@@ -75,7 +75,7 @@ struct WatchedPage {
 
 /// The partition of a stream, once it has streams.
 pub(super) async fn partition_of(api: &Api, stream: &StreamName) -> Result<Arc<Partition>, Status> {
-    let (partition, level) = (api.partition_of(&stream.run)?, levels::RELEASE_0_3_0);
+    let (partition, level) = (api.partition_of(&stream.run)?, levels::REQUESTS_AND_STREAMS);
     api.verify_level(&partition, level, "streams need").await?;
     Ok(partition)
 }

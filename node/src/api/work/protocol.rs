@@ -21,15 +21,15 @@ pub const PROTOCOLS: RangeInclusive<Protocol> = Protocol::FIRST..=Protocol::STAR
 /// The newest protocol that both sides speak, if any. A newer protocol is used only once all nodes
 /// support it, because older nodes cannot store everything that such a worker sends.
 pub(super) fn agree_on_protocol(hello: &v1::Hello, level: FeatureLevel) -> Option<Protocol> {
-    let newest = if level >= levels::RELEASE_0_5_0 {
+    let newest = if level >= levels::STARTS_WITH_COMMIT {
         Protocol::STARTS_WITH_COMMIT
-    } else if level >= levels::RELEASE_0_4_0 {
+    } else if level >= levels::ENTITIES {
         Protocol::ENTITIES
-    } else if level >= levels::RELEASE_0_3_0 {
+    } else if level >= levels::REQUESTS_AND_STREAMS {
         Protocol::REQUESTS_AND_STREAMS
-    } else if level >= levels::RELEASE_0_2_0 {
+    } else if level >= levels::DROPPED_OPERATIONS_WITHDRAWN {
         Protocol::WITHDRAWS_DROPPED
-    } else if level >= levels::RELEASE_0_1_1 {
+    } else if level >= levels::SAVED_VALUES {
         SAVES_VALUES
     } else {
         Protocol::FIRST

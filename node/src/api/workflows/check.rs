@@ -59,7 +59,7 @@ impl WorkflowsApi {
         }
         let what = "checks of versions need";
         self.0
-            .verify_level(&partition, levels::RELEASE_0_1_1, what)
+            .verify_level(&partition, levels::DEPLOY_CHECKS, what)
             .await?;
         let page = Page {
             api: Arc::clone(&self.0),

@@ -114,7 +114,7 @@ impl WorkflowsApi {
             // An older leader would ignore the option.
             let what = "moves at a fold or with accepted changes need";
             self.0
-                .verify_level(partition, levels::RELEASE_0_4_0, what)
+                .verify_level(partition, levels::MOVE_OPTIONS, what)
                 .await?;
         }
         let leader = self
@@ -143,9 +143,7 @@ impl WorkflowsApi {
     ) -> Result<(), Status> {
         self.0.disk.verify_proposals()?;
         let what = "moves of runs need";
-        self.0
-            .verify_level(partition, levels::RELEASE_0_1_1, what)
-            .await?;
+        self.0.verify_level(partition, levels::MOVES, what).await?;
         if let Some(request) = request.clone() {
             let target = target.clone();
             let read = self.0.read(partition, Freshness::Linear, move |rows| {

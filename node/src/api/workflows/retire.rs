@@ -68,7 +68,7 @@ impl WorkflowsApi {
         for partition in &partitions {
             let what = "retiring a version needs";
             self.0
-                .verify_level(partition, levels::RELEASE_0_1_1, what)
+                .verify_level(partition, levels::RETIRED_VERSIONS, what)
                 .await?;
             if self.0.first_call(partition, &command).await?.is_some() {
                 registered.push(partition.number); // it was retired there, and may be in use again

@@ -25,7 +25,7 @@ pub fn due_times(
     let times = ScheduleTimes::new(&schedule.spec.timing)?;
     // A long jitter lets a later time be due before an earlier one, and that is no outage.
     let is_behind = times.after(time.at)?.at.after(schedule.spec.jitter) <= now;
-    if is_behind && level >= levels::RELEASE_0_2_0 {
+    if is_behind && level >= levels::CATCH_UP_IN_ONE_COMMAND {
         let mut caught_up = within_window(schedule, &times, time, now)?;
         let last_due = caught_up
             .iter()

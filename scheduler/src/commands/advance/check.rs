@@ -69,7 +69,7 @@ fn check(
     check_counts(run, advance)?;
     entities::commit::check(run, advance)?;
     check_outputs(run, advance, level)?;
-    if level >= levels::RELEASE_0_4_0 {
+    if level >= levels::RECEIVES_FOLLOW_CODE {
         for (_, names) in &advance.receives {
             check_receive(names)?;
         }
@@ -97,7 +97,7 @@ fn check(
         let why = "the run has used the numbers of all operations; continue in another run";
         return Err(Rejected::Invalid(why.to_owned()));
     }
-    if level < levels::RELEASE_0_1_1 {
+    if level < levels::RUN_WARNINGS {
         check_attributes(run, advance)?;
     }
     let mut from_ending = advance.operations.iter().skip_while(|i| !i.is_ending());
@@ -141,7 +141,7 @@ fn check_outputs(run: &Run, advance: &Advance, level: FeatureLevel) -> Result<()
     Ok(())
 }
 
-/// Below level `RELEASE_0_2_0`, the output of an item cannot be large.
+/// Below level `LARGE_ITEM_OUTPUTS`, the output of an item cannot be large.
 pub fn check_item(
     run: &Run,
     operation: OperationNo,
@@ -149,7 +149,7 @@ pub fn check_item(
     level: FeatureLevel,
 ) -> Result<(), Rejected> {
     match large_output {
-        Some(large) if level < levels::RELEASE_0_2_0 && run.is_item(operation) => {
+        Some(large) if level < levels::LARGE_ITEM_OUTPUTS && run.is_item(operation) => {
             let max = bounds::INLINE_PAYLOAD_BYTES_MAX;
             Err(too_large("an item's output", large.bytes as usize, max))
         }

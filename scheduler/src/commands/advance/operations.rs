@@ -38,7 +38,7 @@ pub(super) fn accept<R: Rows>(
     has_unseen_deliveries: bool,
     changes: &mut Changes,
 ) -> Result<(), Fault> {
-    if context.level >= levels::RELEASE_0_1_1 {
+    if context.level >= levels::RUN_WARNINGS {
         run.add_warnings(&advance.warnings);
     }
     let accepted = &mut changes.accepted_operations;
@@ -138,7 +138,7 @@ impl Changes {
 
 /// The operation as the journal has it. Earlier releases do not know which payloads are expected.
 fn recorded(mut operation: Operation, level: FeatureLevel) -> Operation {
-    if level < levels::RELEASE_0_1_1 {
+    if level < levels::SHAPES_IN_JOURNAL {
         match &mut operation.kind {
             OperationKind::Wait { shape, .. } => *shape = None,
             OperationKind::Step(spec) => spec.output_shape = None,

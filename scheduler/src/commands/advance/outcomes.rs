@@ -25,10 +25,10 @@ pub(super) fn deliver<R: Rows>(
     if outcomes.is_empty() {
         return Ok(());
     }
-    let rows = if context.level >= levels::RELEASE_0_4_0 {
+    let rows = if context.level >= levels::ORDER_OF_ARRIVAL {
         let rows = by_arrival(context, run, outcomes, changes)?.into_iter();
         rows.flat_map(large_payload::split_outcomes).collect()
-    } else if context.level >= levels::RELEASE_0_1_1 {
+    } else if context.level >= levels::LARGE_PAYLOADS {
         large_payload::split_outcomes(outcomes)
     } else {
         vec![outcomes]

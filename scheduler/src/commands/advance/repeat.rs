@@ -17,7 +17,7 @@ use super::deliveries::read_deliveries;
 /// the deliveries.
 pub(super) fn remember(advance: &Advance, reply: &Advanced, level: FeatureLevel) -> LastAdvance {
     let rows = reply.deliveries.first().zip(reply.deliveries.last());
-    let rows = rows.filter(|_| level >= levels::RELEASE_0_1_1);
+    let rows = rows.filter(|_| level >= levels::DELIVERIES_ONLY_IN_JOURNAL);
     let delivered = rows.map(|(first, last)| (first.seq, last.seq));
     let deliveries = match delivered {
         Some(_) => Vec::new(),

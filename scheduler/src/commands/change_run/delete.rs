@@ -29,7 +29,7 @@ use crate::{
 
 /// A run with many children or generations needs several commands. They reply `Processed`, and the last one `Changed`.
 pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, id: &RunId) -> Result<Reply, Fault> {
-    if context.level < levels::RELEASE_0_2_0 {
+    if context.level < levels::DELETION_BY_HAND {
         return Ok(Rejected::Invalid("not all nodes can delete runs".to_owned()).into());
     }
     if let Some(open) = context.run(id)? {
@@ -150,7 +150,7 @@ fn next_child<R: ReadRows>(
             // Clients also choose IDs with `~`, so that runs share a partition.
             let has_no_parent = |run: &FinishedRun| !run.forgotten && run.parent_run.is_none();
             if matches!(&row, Row::Finished(run) if has_no_parent(run))
-                && level >= levels::RELEASE_0_3_0
+                && level >= levels::IDS_LIKE_CHILDREN
             {
                 return true;
             }

@@ -170,7 +170,7 @@ pub fn apply<R: Rows>(
             requests.push(request);
         }
     }
-    if commit.state.is_some() && context.level >= levels::RELEASE_0_5_0 {
+    if commit.state.is_some() && context.level >= levels::STATE_LAYOUTS {
         entity_of(run).layout.clone_from(&commit.layout);
     }
     let open = &run.open;
@@ -282,7 +282,7 @@ fn judge<R: Rows>(
             .drive
             .map(|drive| drive.session)
             .filter(|_| refusal.is_mistake);
-    } else if context.level >= levels::RELEASE_0_5_0 {
+    } else if context.level >= levels::DEAD_LETTERS {
         let past = HandlerPast::read(context, run)?;
         refusal.is_mistake = past.is_own_mistake(&refusal.code);
         refusal.lasting_steps = past.lasting_steps();

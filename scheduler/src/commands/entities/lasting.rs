@@ -128,7 +128,7 @@ fn is_all_or_nothing(operation: &Operation) -> bool {
 /// Call it before the attempt is finished.
 pub fn note_result<R: Rows>(context: &ApplyContext<'_, R>, run: &mut Run, result: &StepResult) {
     if result.has_read_key
-        && context.level >= levels::RELEASE_0_5_0
+        && context.level >= levels::MISTAKE_AFTER_EFFECT_HELD
         && run.undo(result.operation).is_none()
         && let Some(entity) = &mut run.entity
     {
@@ -148,7 +148,7 @@ pub fn reason_to_hold<R: Rows>(
     else {
         return Ok(None);
     };
-    if context.level < levels::RELEASE_0_5_0 || !is_mistake(code) {
+    if context.level < levels::MISTAKE_AFTER_EFFECT_HELD || !is_mistake(code) {
         return Ok(None);
     }
     let mut past = HandlerPast::read(context, run)?;

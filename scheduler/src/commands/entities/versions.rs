@@ -135,7 +135,7 @@ pub fn remind_leader<R: Rows>(context: &mut ApplyContext<'_, R>) -> Result<(), F
 
 /// Continues the newest sweep. Each run has a savepoint of its own. Returns whether something is left to sweep.
 pub fn sweep<R: Rows>(context: &mut ApplyContext<'_, R>) -> Result<bool, Fault> {
-    if context.level < levels::RELEASE_0_4_0 {
+    if context.level < levels::ENTITIES {
         return Ok(false);
     }
     let (mut runs, mut has_more) = (Vec::new(), false);

@@ -17,7 +17,7 @@ fn keys_of<R: Rows>(
     key: OutgoingKey,
     request: &OutgoingRequest,
 ) -> Vec<Key> {
-    if context.level < levels::RELEASE_0_5_0 || request.spec.send_after <= Some(Millis(0)) {
+    if context.level < levels::DELAYED_REQUEST_INDEX || request.spec.send_after <= Some(Millis(0)) {
         return Vec::new();
     }
     [&request.sender, &request.spec.run]
@@ -45,7 +45,7 @@ pub(super) fn remove<R: Rows>(
     }
 }
 
-/// Begins to add the requests that were sent below level `RELEASE_0_5_0`.
+/// Begins to add the requests that were sent below level `DELAYED_REQUEST_INDEX`.
 pub fn begin_to_index<R: Rows>(rows: &mut R) -> Result<(), Fault> {
     let mut first = None;
     views::scan_outgoing(rows, OutgoingKey::default(), |key, _| {

@@ -80,7 +80,7 @@ fn start_of_existing<R: ReadRows>(
         return Ok(None);
     };
     let level = rows.partition()?.unwrap_or_default().level;
-    let is_adopted =
-        level >= levels::RELEASE_0_2_0 && is_repaired(parent, operation, spec, &finished);
+    let is_adopted = level >= levels::REPAIRED_CHILDREN_ADOPTED
+        && is_repaired(parent, operation, spec, &finished);
     Ok(is_adopted.then_some(ChildStart::Repaired))
 }

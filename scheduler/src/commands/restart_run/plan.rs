@@ -270,7 +270,7 @@ fn keep_despite_failure<R: ReadRows>(
     // A request or a step can still succeed while its run is being stopped. Any other restart would repeat it.
     let was_stopped = !matches!(earlier.end, End::Completed(_) | End::Failed { .. })
         && operations.last_call().is_some()
-        && rows.partition()?.unwrap_or_default().level >= levels::RELEASE_0_4_0;
+        && rows.partition()?.unwrap_or_default().level >= levels::RESTART_CONTINUES_STOPPED;
     if !has_failed && !was_waiting && !was_stopped && !is_folded {
         let from = operations.last_call();
         let from = from.map_or(String::new(), |step| {
@@ -343,7 +343,7 @@ fn read_operations<R: ReadRows>(rows: &R, run: &FinishedRun) -> Result<EndedOper
         }
         true
     })?;
-    if rows.partition()?.unwrap_or_default().level >= levels::RELEASE_0_4_0 {
+    if rows.partition()?.unwrap_or_default().level >= levels::RESTART_KEEPS_HANDLED_FAILURES {
         operations.keep_handled_failures();
     }
     let mut children = BTreeSet::new();

@@ -20,7 +20,7 @@ impl UnreadableRequests {
     /// Finds the requests that are refused although the function has not answered them.
     pub(super) fn find<R: ReadRows>(rows: &R, run: &FinishedRun) -> Result<Self, Fault> {
         let (mut unanswered, mut refused) = (BTreeSet::new(), BTreeSet::new());
-        if rows.partition()?.unwrap_or_default().level < levels::RELEASE_0_4_0 {
+        if rows.partition()?.unwrap_or_default().level < levels::RESTART_SKIPS_UNREADABLE {
             return Ok(Self(refused));
         }
         scan_journal(rows, run, &mut |row| {

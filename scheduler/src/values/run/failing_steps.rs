@@ -59,7 +59,7 @@ impl Run {
         self.failing().any(|(_, attempts)| self.retries(attempts))
     }
 
-    /// Whether the run is in the index of `StatusClass::Retrying`. One that has not changed since level `RELEASE_0_2_0` began is
+    /// Whether the run is in the index of `StatusClass::Retrying`. One that has not changed since level `RETRYING_INDEX` began is
     /// not.
     pub fn is_indexed_as_retrying(&self) -> bool {
         self.failing()

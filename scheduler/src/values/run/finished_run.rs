@@ -29,7 +29,7 @@ pub struct FinishedRun {
     pub digest: Digest,
     pub value_digest: Option<Digest>,
     pub started: Timestamp,
-    /// `None` also if the run ended below level `RELEASE_0_1_1`.
+    /// `None` also if the run ended below level `TIMEOUT_REMEMBERED`.
     pub timeout: Option<Millis>,
     pub ended: Timestamp,
     /// How far the group clock had jumped in total when the run ended.
@@ -37,7 +37,7 @@ pub struct FinishedRun {
     /// By how much an entity outlasts its retention period, because it remembers IDs or has dead letters.
     pub kept_longer: Millis,
     pub end: End,
-    /// The step whose error the run has failed with. `None` also if it failed below level `RELEASE_0_2_0`.
+    /// The step whose error the run has failed with. `None` also if it failed below level `FAILED_STEPS_REMEMBERED`.
     pub failed_step: Option<FailedStep>,
     /// The number of rows in the journal.
     pub journal_rows: Seq,
@@ -49,7 +49,7 @@ pub struct FinishedRun {
     pub warnings: Vec<Warning>,
     pub parent: Option<ParentSpan>,
     pub parent_run: Option<ParentRun>,
-    /// `None` if the run ended below level `RELEASE_0_1_1`, or if its data is deleted.
+    /// `None` if the run ended below level `RESTARTS`, or if its data is deleted.
     pub restart: Option<RestartData>,
     pub order: RunOrder,
     pub merged_starts: u64,

@@ -25,7 +25,7 @@ pub struct PartitionRow {
     pub boot: Option<Name>,
     /// Raised when log entries were lost, so that new fences are larger than lost ones: see `recovery`.
     pub incarnation: u8,
-    /// What restores and recoveries have lost, the oldest first. Empty below level `RELEASE_0_4_0`.
+    /// What restores and recoveries have lost, the oldest first. Empty below level `LOST_ENTRIES_RECORDED`.
     pub lost: Vec<LostEntries>,
 }
 
@@ -41,7 +41,7 @@ pub struct LostEntries {
 impl Default for PartitionRow {
     fn default() -> Self {
         Self {
-            level: levels::RELEASE_0_1_0,
+            level: levels::FIRST,
             clock: Timestamp::default(),
             jumped: Millis::default(),
             epoch: 0,

@@ -16,7 +16,7 @@ pub struct Workflow {
     /// The version that new runs take, except for those of the ramp.
     pub current: Version,
     pub ramp: Option<Ramp>,
-    /// `None` if no run has failed since one has completed, and below level `RELEASE_0_2_0`.
+    /// `None` if no run has failed since one has completed, and below level `WORKFLOW_FAILURES_COUNTED`.
     pub failures: Option<Failures>,
     /// The highest version that has had new runs, if a person has gone back to a lower one.
     pub rolled_back_from: Option<Version>,

@@ -229,7 +229,7 @@ impl InvariantChecker {
 }
 
 fn keeps_letters(id: &RunId, level: FeatureLevel) -> bool {
-    accounts::IDS.contains(&id.as_str()) && level >= levels::RELEASE_0_5_0
+    accounts::IDS.contains(&id.as_str()) && level >= levels::DEAD_LETTERS
 }
 
 fn follow_row(inbox: &mut Inbox, row: &JournalRow, entry: &Observation<'_>) {

@@ -147,7 +147,7 @@ async fn run_history(
     for partition in &partitions {
         let ((), position) = api.read(partition, freshness, |_| Ok(())).await?;
         positions.push(position);
-        counting &= api.level(partition).await? >= levels::RELEASE_0_3_0;
+        counting &= api.level(partition).await? >= levels::ENDED_RUNS_COUNTED;
         for part in 0..params.last.minutes() / MINUTES_IN_ONE_READ {
             let first = Timestamp(from_ms + part * MINUTES_IN_ONE_READ * MINUTE_MS);
             let read = api.read(partition, Freshness::Stale, move |rows| {

@@ -94,7 +94,7 @@ impl Inbox {
             .values()
             .any(|names| names.contains(&send.name));
         let passes = is_awaited && self.open.iter().any(|open| open.receive.is_none());
-        let factor = 1 + usize::from(passes && level >= levels::RELEASE_0_4_0);
+        let factor = 1 + usize::from(passes && level >= levels::FULL_QUEUE_ADMITS_AWAITED);
         self.open.len() < factor * bounds::OPEN_REQUESTS_MAX
             && self.open_bytes + send.input.len() as u64
                 <= factor as u64 * bounds::OPEN_REQUEST_BYTES_MAX
