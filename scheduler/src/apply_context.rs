@@ -12,7 +12,7 @@ use std::{
 };
 
 use crate::{
-    commands::{open_input, open_requests, signal},
+    commands::{requests::open_requests, starts::open_input, waits::signal},
     effect::Effect,
     entry::{Requester, Work},
     ids::{BatchPlace, FeatureLevel, Fence, LimitName, LogIndex, Name, RunId, Seq, Slot, Ticket},

@@ -9,7 +9,7 @@ use crate::{
     apply_context::ApplyContext,
     bounds,
     command_table::{CommandInfo, Target, changes_run},
-    commands::change_run::delete::digest_of,
+    commands::runs::change_run::delete::digest_of,
     entry::{Audited, ClientCommand, Requester, RunAction},
     ids::RunId,
     reply::Reply,

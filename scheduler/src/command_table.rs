@@ -6,13 +6,11 @@
 use std::borrow::Cow;
 
 use crate::{
-    commands::{change_schedule::digest_of, idempotency::digest},
+    commands::{calls::idempotency::digest, starts::change_schedule::digest_of},
     entry::{
-        AnswerKind, ChangeRun, ChangeSchedule, ClientCommand, CompleteStep, KeyChange, LimitSpec,
-        MoveRun, RampVersion, RestartRun, RetryNow, ScheduleChange, SetLimit, StatedOutcome,
-    },
-    entry::{
-        ChangeDeadLetters, ChangePeople, EntityRepair, LetterAction, PeopleChange, RepairEntity,
+        AnswerKind, ChangeDeadLetters, ChangePeople, ChangeRun, ChangeSchedule, ClientCommand,
+        CompleteStep, EntityRepair, KeyChange, LetterAction, LimitSpec, MoveRun, PeopleChange,
+        RampVersion, RepairEntity, RestartRun, RetryNow, ScheduleChange, SetLimit, StatedOutcome,
     },
     ids::{Digest, FeatureLevel, Name, RequestId, RunId, Version},
     large_payload, levels,

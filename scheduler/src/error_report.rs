@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    commands::earlier_failures::{FirstFailure, first_failure},
+    commands::restarts::earlier_failures::{FirstFailure, first_failure},
     ids::{Name, RunId},
     reply::Status,
     rows::{Fault, ReadRows, StatusClass},

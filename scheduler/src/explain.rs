@@ -14,7 +14,10 @@ mod undoing;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    commands::{lost_lease::LOST_WORKERS, room::places_of, stopping_attempts},
+    commands::{
+        leases::{lost_lease::LOST_WORKERS, room::places_of},
+        limits::stopping_attempts,
+    },
     effect::Needs,
     entry::Work,
     ids::{LimitName, Name, OperationNo, Protocol, RunId, SerialKey, SessionId, Ticket, Version},

@@ -14,7 +14,7 @@ use std::{
 
 use crate::{
     bounds,
-    commands::{room, stopping_attempts},
+    commands::{leases::room, limits::stopping_attempts},
     entry::CallKind,
     ids::{Generation, LimitName, Name, OperationNo, RequestId, RunId, SerialKey, Ticket, Version},
     index_rows,

@@ -6,9 +6,9 @@
 //! The core does no IO and reads no clock: rows and times are arguments. Start reading at `apply`,
 //! which runs one function of `commands` for each command of a log entry. A command loads rows,
 //! lets `values` decide, and stores rows. `index_rows` and `memory_indexes` follow from the runs
-//! that changed. `leader` chooses the worker for each piece of work, and `commands::grant_lease`
+//! that changed. `leader` chooses the worker for each piece of work, and `commands::leases::grant_lease`
 //! grants the lease. `values::retry_policy` decides whether a failed attempt is retried, and
-//! `commands::fire_due` continues what has waited for a time. `levels` says which texts are stored
+//! `commands::runs::fire_due` continues what has waited for a time. `levels` says which texts are stored
 //! and therefore must not change.
 
 pub mod apply;

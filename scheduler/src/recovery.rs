@@ -13,7 +13,7 @@ pub mod keys_at_risk;
 
 use crate::{
     apply_context::ApplyContext,
-    commands::expire_leases::end_session_at_once,
+    commands::leases::expire_leases::end_session_at_once,
     ids::{LogIndex, Name, SessionId},
     levels,
     memory_indexes::MemoryIndexes,

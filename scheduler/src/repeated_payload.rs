@@ -7,8 +7,8 @@ use bytes::Bytes;
 
 use crate::{
     commands::{
-        idempotency::{self, CallIdentity},
-        received_signals,
+        calls::idempotency::{self, CallIdentity},
+        waits::received_signals,
     },
     entry::{CallKind, ClientCommand, CompleteStep, Signal, StatedOutcome},
     ids::{Digest, Generation, Name, PayloadId, RunId, Seq},

@@ -1,7 +1,7 @@
 //! Starts a workflow when runs fail, time out, are paused or quarantined by the system, or have losses.
 //!
 //! Notices follow from the runs that a command has changed, so no command can forget them. They are the items of a
-//! collected list (`commands::open_input`), and a list is about one workflow. The runs that get these lists have no
+//! collected list (`commands::starts::open_input`), and a list is about one workflow. The runs that get these lists have no
 //! serial key: if one of them is stuck, the next one still begins.
 
 mod notice;
@@ -14,9 +14,8 @@ use crate::{
     apply_context::{ApplyContext, RunChange},
     bounds,
     commands::{
-        change_run::{cancel_run, delete::status_of_deleted},
-        open_input,
-        start::version_for,
+        runs::change_run::{cancel_run, delete::status_of_deleted},
+        starts::{open_input, start::version_for},
     },
     ids::{Generation, Name, RunId},
     large_payload, levels,

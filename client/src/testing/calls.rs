@@ -16,7 +16,7 @@ use holdfast_proto::{
     v1,
 };
 use holdfast_scheduler::{
-    commands::restart_run::plan::preview_restart,
+    commands::restarts::restart_run::plan::preview_restart,
     entry::{ClientCommand, Command, LetterAction, RunAction, Start},
     explain,
     ids::{Fence, RunId},

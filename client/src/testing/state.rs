@@ -12,7 +12,7 @@ use holdfast_codec::wire::offers::Offers;
 use holdfast_proto::v1;
 use holdfast_scheduler::{
     apply::{Applied, apply},
-    commands::waiter_search::AdmissibleWaiters,
+    commands::limits::waiter_search::AdmissibleWaiters,
     effect::Effect,
     entry::{BecomeLeader, Body, ClientCommand, Command, Entry, LeaderCommand},
     ids::{Epoch, Fence, LimitName, LogIndex, Name, NodeId, RunId, SessionId},

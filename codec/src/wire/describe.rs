@@ -7,7 +7,7 @@ use bytes::Bytes;
 use holdfast_proto::v1;
 use holdfast_scheduler::{
     bounds,
-    commands::{earlier_generation, open_input},
+    commands::{restarts::earlier_generation, starts::open_input},
     entry::StartOverlap,
     explain,
     ids::{LimitName, Name, PayloadId, RunId, Token},

@@ -3,7 +3,7 @@
 use holdfast_proto::v1;
 use holdfast_scheduler::{
     bounds::TRACEBACKS_LISTED_MAX,
-    commands::{earlier_generation, failed_attempts},
+    commands::{restarts::earlier_generation, steps::failed_attempts},
     ids::{RunId, Seq},
     reply::JournalRow,
     rows::{Fault, ReadRows, TypedRows},

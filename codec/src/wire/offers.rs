@@ -12,8 +12,7 @@ use bytes::Bytes;
 
 use holdfast_proto::v1::{self, to_worker::Message as ToWorker};
 use holdfast_scheduler::{
-    commands::advance::step_input,
-    commands::open_input,
+    commands::{advance::step_input, starts::open_input},
     entry::{Certainty, RetryPolicy, Work},
     ids::{DeliveryNo, Fence, Generation, Name, OperationNo, RunId, Seq, SessionId, Version},
     leader::Output,

@@ -12,8 +12,8 @@ use holdfast_proto::{
 };
 use holdfast_scheduler::{
     commands::{
-        idempotency::CallIdentity,
-        start::{begins_generation, digest_of},
+        calls::idempotency::CallIdentity,
+        starts::start::{begins_generation, digest_of},
     },
     effect::Needs,
     entry::{AttemptOutcome, CompleteStep, OperationKind, Report, Start, StepSelector},

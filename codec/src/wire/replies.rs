@@ -3,12 +3,11 @@
 use bytes::Bytes;
 
 use holdfast_scheduler::{
-    commands::restart_run::plan::RestartPreview,
+    commands::restarts::restart_run::plan::RestartPreview,
     entry::{
-        Certainty, ChildSpec, LimitSpec, MapSpec, Operation, OperationKind, RequestReply, StepSpec,
-        TimerSpec,
+        Certainty, ChildSpec, Commit, HandledRequest, LimitSpec, MapSpec, Operation, OperationKind,
+        RequestReply, StepSpec, TimerSpec,
     },
-    entry::{Commit, HandledRequest},
     ids::{Generation, LimitName, Name, OperationNo, ParentSpan, RequestId, RunId, Token},
     reply::{AdvanceOutcome, ItemOutcomes, JournalRow, Outcome, Status, StepGrant},
     values::{attribute::Attribute, ended_operations::EffectState, run::KeySource},

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use holdfast_proto::v1;
 use holdfast_scheduler::{
-    commands::open_input,
+    commands::starts::open_input,
     entry::RequestSpec,
     ids::{BatchPlace, Name, RunId},
     large_payload,

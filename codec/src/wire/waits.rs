@@ -14,13 +14,12 @@ use holdfast_proto::{
     v1::{self, resolve_request::Answer as GivenAnswer},
 };
 use holdfast_scheduler::{
-    commands::answer_wait::{NOT_FALLIBLE, digest_of},
+    commands::waits::answer_wait::{NOT_FALLIBLE, digest_of},
     entry::AnswerKind,
     ids::Token,
     repeated_payload,
     rows::{Fault, ReadRows, TypedRows},
-    values::run::Question,
-    values::step::truncated,
+    values::{run::Question, step::truncated},
     views,
 };
 

@@ -15,7 +15,7 @@ use holdfast_codec::wire;
 use holdfast_proto::v1::{self, audit_server};
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
-    commands::idempotency::{digest, find_cluster_call},
+    commands::calls::idempotency::{digest, find_cluster_call},
     entry::{ClientCommand, RememberCall},
     ids::{Digest, FeatureLevel, Name, RequestId},
     levels,

@@ -54,7 +54,7 @@ use holdfast_codec::wire;
 use holdfast_proto::v1;
 use holdfast_raft::{Clock, Freshness, Groups, Position, StampSource};
 use holdfast_scheduler::{
-    commands::idempotency::find_cluster_call,
+    commands::calls::idempotency::find_cluster_call,
     entry::ClientCommand,
     ids::{FeatureLevel, PartitionId, RunId},
     rows::{Fault, TypedRows},

@@ -30,7 +30,7 @@ use utoipa::ToSchema;
 
 use holdfast_proto::{codes, v1};
 use holdfast_scheduler::{
-    commands::change_keys::OPEN_TO_EVERYBODY, entry::KeyHash, time::Millis,
+    commands::cluster::change_keys::OPEN_TO_EVERYBODY, entry::KeyHash, time::Millis,
     values::api_keys::ApiKeys,
 };
 

@@ -20,7 +20,7 @@ use holdfast_proto::{
 };
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
-    commands::room::places_of,
+    commands::leases::room::places_of,
     entry::Work,
     ids::{Fence, Name},
     leader::Overview,

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use holdfast_scheduler::{
-    commands::change_run::delete::digest_of,
+    commands::runs::change_run::delete::digest_of,
     entry::{Operation, OperationKind},
     ids::{Generation, LimitName, Name, NodeId, OperationNo, RunId, SessionId, Version},
     reply::{JournalRow, Outcome, Status},

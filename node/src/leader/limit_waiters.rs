@@ -11,7 +11,7 @@ use std::sync::Arc;
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
     bounds::RUNS_PER_COMMAND_MAX,
-    commands::waiter_search::{AdmissibleWaiters, WaiterSearch},
+    commands::limits::waiter_search::{AdmissibleWaiters, WaiterSearch},
     effect::Effect,
     entry::{AdmitWaiters, LeaderCommand},
     ids::LimitName,

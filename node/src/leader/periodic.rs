@@ -13,7 +13,7 @@ use holdfast_proto::{
 use holdfast_raft::{StampSource, Verdict, failpoints};
 use holdfast_scheduler::{
     bounds,
-    commands::{collect_expired_runs, store_part},
+    commands::{calls::store_part, runs::collect_expired_runs},
     entry::{ClientCommand, CollectExpiredRuns, LeaderCommand, WorkflowCutoff},
     explain,
     ids::{FeatureLevel, Fence, Name, RunId},

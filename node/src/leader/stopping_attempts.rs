@@ -1,7 +1,7 @@
 //! Limits how long an attempt that has to stop keeps its place at a limit.
 
 use holdfast_scheduler::{
-    commands::stopping_attempts,
+    commands::limits::stopping_attempts,
     entry::{ClientCommand, ReturnLeases},
     leader::Output,
     time::Millis,

@@ -15,7 +15,8 @@ use crate::{
     apply_context::ApplyContext,
     bounds,
     commands::{
-        completed_children, dead_letters::retries, ending::begin_ending, fold_journal::fold_journal,
+        requests::dead_letters::retries,
+        runs::{completed_children, ending::begin_ending, fold_journal::fold_journal},
     },
     entry::StateChange,
     ids::{DeliveryNo, OperationNo, Seq},

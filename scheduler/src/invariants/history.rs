@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::{
     bounds,
-    commands::{earlier_generation, failed_attempts::first_row},
+    commands::{restarts::earlier_generation, steps::failed_attempts::first_row},
     ids::{Generation, RunId},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, TypedRows},
     values::run::EarlierGeneration,

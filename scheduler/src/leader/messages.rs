@@ -2,16 +2,15 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use super::{Demand, LeaderView};
 use crate::{
-    commands::signal::first_wait,
+    commands::waits::signal::first_wait,
     effect::Effect,
     entry::{AnswerKind, ClientCommand, CollectExpiredRuns, LeaderCommand, Work},
     ids::{Epoch, Fence, Name, RunId, SessionId},
     reply::{JournalRow, Reply, Status, StepGrant},
     values::run::{Run, Session},
 };
-
-use super::{Demand, LeaderView};
 
 #[derive(Debug)]
 pub enum Input {

@@ -1,6 +1,6 @@
 //! `WorkerLoad`: the places that a worker with a capacity has in use, as the leader counts them.
 //!
-//! `commands::room` has the rules, and the exact count. This one also has the leases that are only proposed.
+//! `commands::leases::room` has the rules, and the exact count. This one also has the leases that are only proposed.
 
 use std::collections::BTreeMap;
 

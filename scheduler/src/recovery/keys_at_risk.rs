@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Loss;
 use crate::{
     apply_context::ApplyContext,
-    commands::ending::store_or_finish,
+    commands::runs::ending::store_or_finish,
     entry::OperationKind,
     ids::{LogIndex, Name, RunId, Seq, Version},
     journal::Delivery,

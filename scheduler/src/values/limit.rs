@@ -116,7 +116,7 @@ pub struct Limit {
     pub served: Vec<ServedTurn>,
 }
 
-/// The highest turn that a limit has admitted at one priority (`commands::limit_turns`).
+/// The highest turn that a limit has admitted at one priority (`commands::limits::limit_turns`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ServedTurn {
     pub priority: Priority,

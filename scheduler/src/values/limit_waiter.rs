@@ -23,7 +23,7 @@ pub struct LimitWaiter {
     pub work: Work,
     pub tenant: Option<Tenant>,
     pub since: Timestamp,
-    /// Since when it waits for room at a worker (`commands::limit_calls`).
+    /// Since when it waits for room at a worker (`commands::limits::limit_calls`).
     pub called_at: Option<Timestamp>,
     /// `None` while the step has to wait for the next driver.
     pub pool: Option<Arc<WorkerPool>>,

@@ -112,7 +112,7 @@ pub struct Run {
     /// Panics of the workflow code in a row.
     pub panics: u32,
     /// Changes that the first release remembers here. Later releases use rows of their own
-    /// (`commands::idempotency`).
+    /// (`commands::calls::idempotency`).
     pub requests: Vec<RequestId>,
     /// The fences of the newest reports that were accepted, at most `REPORTS_REMEMBERED_MAX`.
     pub reports: Vec<Fence>,

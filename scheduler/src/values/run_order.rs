@@ -41,7 +41,7 @@ pub struct SerialPlace {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct QueuePlace {
     pub priority: Reverse<Priority>,
-    /// See `commands::limit_turns`.
+    /// See `commands::limits::limit_turns`.
     pub turn: u64,
     pub ticket: Ticket,
 }

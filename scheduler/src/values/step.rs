@@ -321,7 +321,7 @@ pub struct Step {
     pub admitted: bool,
     /// Its turn at each of its limits, while it waits for them. Empty below level `TENANTS`.
     pub turns: Vec<u64>,
-    /// Set if it is scheduled, but still in the queues of its limits (`commands::limit_calls`).
+    /// Set if it is scheduled, but still in the queues of its limits (`commands::limits::limit_calls`).
     pub called: Option<Arrival>,
     /// How often it has found room as the first of its pool, but a closed limit.
     pub missed_calls: u32,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::Reader;
 use crate::{
     bounds,
-    commands::dead_letters::retries,
+    commands::requests::dead_letters::retries,
     ids::{BatchPlace, Name, RunId},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, TypedRows},
     values::{

@@ -2,7 +2,7 @@
 
 use super::{Filter, PageStart, TimeRange};
 use crate::{
-    commands::collect_expired_runs::workflows_with_index,
+    commands::runs::collect_expired_runs::workflows_with_index,
     ids::{Name, RunId, Version},
     levels,
     rows::{

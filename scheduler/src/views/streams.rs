@@ -2,7 +2,7 @@
 
 use super::AnyRun;
 use crate::{
-    commands::emit::batches_after,
+    commands::steps::emit::batches_after,
     ids::{BatchPlace, Name, RunId, StreamPosition},
     rows::{Fault, Key, ReadRows, Row, TypedRows},
     values::streams::{Batch, Stream},

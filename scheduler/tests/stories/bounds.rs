@@ -1,6 +1,8 @@
 //! Maxima: the last value that is accepted, and the first that is refused.
 
-use holdfast_scheduler::{bounds, commands::waiter_search::AdmissibleWaiters, values::run::Run};
+use holdfast_scheduler::{
+    bounds, commands::limits::waiter_search::AdmissibleWaiters, values::run::Run,
+};
 
 use super::{
     limits::{ONE_AT_A_TIME, admit, limited, set, stripe},

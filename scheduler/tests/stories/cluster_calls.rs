@@ -2,7 +2,7 @@
 
 use holdfast_scheduler::{
     bounds,
-    commands::idempotency::find_cluster_call,
+    commands::calls::idempotency::find_cluster_call,
     levels,
     values::{
         cluster_call::{CallTarget, ClusterCall, ClusterPart, Day, FirstReply},

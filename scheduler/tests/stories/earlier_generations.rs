@@ -1,6 +1,6 @@
 //! What stays of the generation that a restart replaces.
 
-use holdfast_scheduler::{commands::earlier_generation, levels, views::AnyRun};
+use holdfast_scheduler::{commands::restarts::earlier_generation, levels, views::AnyRun};
 
 use super::{
     failed_attempts::{attempt, count_rows, declined, described, remote, request},

@@ -5,7 +5,7 @@ use std::cell::Cell;
 
 use holdfast_scheduler::{
     bounds::OPERATIONS_PER_ADVANCE_MAX,
-    commands::waiter_search::AdmissibleWaiters,
+    commands::limits::waiter_search::AdmissibleWaiters,
     effect::{EndedRun, Needs},
     levels,
 };

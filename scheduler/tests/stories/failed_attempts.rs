@@ -4,7 +4,7 @@ use std::cell::RefCell;
 
 use holdfast_scheduler::{
     apply::apply,
-    commands::failed_attempts,
+    commands::steps::failed_attempts,
     levels,
     values::failed_attempt::{AttemptKind, FailedAttempt},
 };

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use holdfast_scheduler::{
-    commands::{lost_lease::local_step_leases, waiter_search::AdmissibleWaiters},
+    commands::{leases::lost_lease::local_step_leases, limits::waiter_search::AdmissibleWaiters},
     effect::Effect,
     entry::*,
     ids::*,

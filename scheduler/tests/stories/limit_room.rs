@@ -2,7 +2,7 @@
 
 use holdfast_scheduler::{
     bounds,
-    commands::{
+    commands::limits::{
         limit_calls::MISSED_CALLS_MAX,
         waiter_search::{AdmissibleWaiters, WaiterSearch},
     },

@@ -1,6 +1,6 @@
 //! Tenants take turns at limits.
 
-use holdfast_scheduler::{bounds, commands::waiter_search::WaiterSearch, levels};
+use holdfast_scheduler::{bounds, commands::limits::waiter_search::WaiterSearch, levels};
 
 use super::{
     fleet::*,

@@ -1,6 +1,6 @@
 //! Which steps of a limit's queue a command checks, and which ones the leader finds for it.
 
-use holdfast_scheduler::{bounds, commands::waiter_search::AdmissibleWaiters, levels};
+use holdfast_scheduler::{bounds, commands::limits::waiter_search::AdmissibleWaiters, levels};
 
 use super::{
     limits::{admit, limited, stripe, throttled},

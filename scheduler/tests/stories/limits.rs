@@ -1,6 +1,6 @@
 //! Limits: which steps have to wait for them, how long, and how that is explained to users.
 
-use holdfast_scheduler::{commands::waiter_search::AdmissibleWaiters, levels};
+use holdfast_scheduler::{commands::limits::waiter_search::AdmissibleWaiters, levels};
 
 use super::*;
 

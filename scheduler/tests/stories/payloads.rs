@@ -1,7 +1,9 @@
 //! Large payloads of runs, steps, signals, answers and folds, which are stored in parts.
 
 use bytes::Bytes;
-use holdfast_scheduler::{bounds, commands::store_part, large_payload, levels, repeated_payload};
+use holdfast_scheduler::{
+    bounds, commands::calls::store_part, large_payload, levels, repeated_payload,
+};
 
 use super::{restarts::restart, *};
 

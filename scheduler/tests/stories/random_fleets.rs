@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use holdfast_scheduler::{
-    commands::limit_calls::MISSED_CALLS_MAX,
+    commands::limits::limit_calls::MISSED_CALLS_MAX,
     values::{run::Run, step::Step},
 };
 

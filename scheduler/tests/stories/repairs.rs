@@ -1,7 +1,7 @@
 //! How a failed run is restarted from what has failed, and what happens again then.
 
 use holdfast_scheduler::{
-    commands::restart_run::plan::preview_restart,
+    commands::restarts::restart_run::plan::preview_restart,
     levels::{RELEASE_0_1_1, RELEASE_0_2_0},
     values::{
         ended_operations::{EffectState, RepeatedEffect},

@@ -1,7 +1,7 @@
 //! Repeated requests: a repeat has no effect, and a different request is never mistaken for a repeat.
 
 use holdfast_scheduler::{
-    commands::idempotency, entry::*, ids::*, repeated_payload, reply::*, rows::TypedRows,
+    commands::calls::idempotency, entry::*, ids::*, repeated_payload, reply::*, rows::TypedRows,
     time::Millis, values::attribute::Attribute,
 };
 use proptest::prelude::*;

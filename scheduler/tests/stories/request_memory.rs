@@ -1,7 +1,7 @@
 //! How long a run remembers the outcomes of its requests, and how they are deleted.
 
 use holdfast_scheduler::{
-    commands::collect_expired_runs::ROWS_MAX, values::request::RequestOutcome,
+    commands::runs::collect_expired_runs::ROWS_MAX, values::request::RequestOutcome,
 };
 
 use super::*;

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use holdfast_scheduler::{
     apply::apply,
     bounds,
-    commands::{collect_expired_runs::due_keys, store_part},
+    commands::{calls::store_part, runs::collect_expired_runs::due_keys},
     entry::*,
     ids::*,
     levels,

@@ -4,7 +4,7 @@ use std::cell::Cell;
 
 use holdfast_scheduler::{
     bounds,
-    commands::change_schedule::revision,
+    commands::starts::change_schedule::revision,
     leader::{Input, Output},
     schedules,
     values::schedule::{Schedule, ScheduleState, TimeOutcome},

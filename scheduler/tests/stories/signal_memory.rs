@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use holdfast_scheduler::{
-    bounds::LASTING_SIGNALS_MAX, commands::collect_expired_runs::ROWS_MAX, levels,
+    bounds::LASTING_SIGNALS_MAX, commands::runs::collect_expired_runs::ROWS_MAX, levels,
 };
 
 use super::*;

@@ -2,8 +2,8 @@
 
 use holdfast_scheduler::{
     commands::{
-        idempotency::CallIdentity,
-        start::{begins_generation, digest_of},
+        calls::idempotency::CallIdentity,
+        starts::start::{begins_generation, digest_of},
     },
     levels,
     values::attribute::Attribute,

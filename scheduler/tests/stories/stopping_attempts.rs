@@ -1,6 +1,6 @@
 //! An attempt whose run does not wait for it keeps its place at a limit until it has stopped.
 
-use holdfast_scheduler::{commands::stopping_attempts, levels};
+use holdfast_scheduler::{commands::limits::stopping_attempts, levels};
 
 use super::*;
 use crate::limits::{ONE_AT_A_TIME, admit, limited, set, stripe};

@@ -1,6 +1,6 @@
 //! The workflow that starts when runs are in trouble, and the notices that it gets.
 
-use holdfast_scheduler::{commands::open_input, levels, values::attribute::Attribute};
+use holdfast_scheduler::{commands::starts::open_input, levels, values::attribute::Attribute};
 
 use super::{
     deletion::rows_with,

@@ -22,7 +22,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use bytes::Bytes;
 use holdfast_scheduler::{
     apply::Applied,
-    commands::stopping_attempts,
+    commands::limits::stopping_attempts,
     effect::{Effect, Needs},
     entry::{
         Advance, Attach, Audited, BecomeLeader, Body, ClientCommand, CollectExpiredRuns, Command,

@@ -33,7 +33,7 @@ use std::{
 use bytes::Bytes;
 use holdfast_scheduler::{
     apply::Applied,
-    commands::change_run::delete::digest_of,
+    commands::runs::change_run::delete::digest_of,
     entry::{
         Body, ClientCommand, CollectExpiredRuns, Command, CompleteStep, Entry, LeaderCommand,
         RunAction, Start, StepSpec,
@@ -45,11 +45,10 @@ use holdfast_scheduler::{
     reply::{Advanced, End, JournalRow, Reply, Status},
     rows::{Key, MemRows, RetentionClass, Row},
     time::Timestamp,
-    values::run::FinishedRun,
     values::{
         capacity::Capacity,
         named_key::NamedKey,
-        run::{Run, Session},
+        run::{FinishedRun, Run, Session},
         step::SavedValue,
     },
     views::{self, AnyRun},

@@ -9,7 +9,7 @@ use holdfast_codec::wire::run_requests;
 use holdfast_proto::{codes, v1};
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
-    commands::start::begins_generation,
+    commands::starts::start::begins_generation,
     entry::Start,
     explain,
     ids::{RequestId, RunId},

@@ -6,7 +6,7 @@ use holdfast_codec::wire;
 use holdfast_proto::v1;
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
-    commands::restart_run::plan::preview_restart,
+    commands::restarts::restart_run::plan::preview_restart,
     entry::{ClientCommand, RestartPoint},
     levels,
 };

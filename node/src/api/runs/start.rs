@@ -9,8 +9,8 @@ use holdfast_proto::{codes, v1};
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
     commands::{
-        idempotency::CallIdentity,
-        start::{begins_generation, digest_of},
+        calls::idempotency::CallIdentity,
+        starts::start::{begins_generation, digest_of},
     },
     entry::{ClientCommand, Start},
     ids::{Generation, Name, RunId},

@@ -9,7 +9,7 @@ use holdfast_codec::wire;
 use holdfast_proto::{codes, v1};
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
-    commands::change_schedule::revision,
+    commands::starts::change_schedule::revision,
     entry::{
         ChangeSchedule, NewSchedule, ScheduleChange, ScheduleSpec, ScheduleUpdate, ScheduledTime,
         Timing,

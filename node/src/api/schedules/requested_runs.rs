@@ -7,7 +7,7 @@ use holdfast_codec::wire;
 use holdfast_proto::v1;
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
-    commands::idempotency::find_cluster_call,
+    commands::calls::idempotency::find_cluster_call,
     entry::{ChangeSchedule, ClientCommand, ScheduleChange, ScheduledTime, Timing},
     ids::{Name, RequestId, RunId},
     reply::{Rejected, Reply},

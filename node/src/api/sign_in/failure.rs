@@ -6,7 +6,7 @@ use axum::{http::HeaderMap, response::Response};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use tonic::Status;
 
-use holdfast_scheduler::{commands::change_keys::OPEN_TO_EVERYBODY, time::Millis};
+use holdfast_scheduler::{commands::cluster::change_keys::OPEN_TO_EVERYBODY, time::Millis};
 
 use crate::{
     api::http::{

@@ -7,7 +7,7 @@ use tonic::Status;
 use holdfast_proto::v1;
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
-    commands::room::places_of,
+    commands::leases::room::places_of,
     effect::Needs,
     ids::{Name, SessionId, Version},
     leader::QueueOverview,

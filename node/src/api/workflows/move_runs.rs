@@ -9,7 +9,7 @@ use holdfast_codec::wire;
 use holdfast_proto::{codes, v1};
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
-    commands::idempotency::CallIdentity,
+    commands::calls::idempotency::CallIdentity,
     entry::{ClientCommand, MoveOption, MoveRun},
     ids::{Generation, RequestId, RunId, Seq},
     levels,

@@ -5,13 +5,11 @@ use std::collections::BTreeSet;
 use crate::{
     apply_context::ApplyContext,
     bounds,
-    commands::entities,
-    commands::store_part,
+    commands::{calls::store_part, entities},
     entry::{
-        Advance, AttemptOutcome, Certainty, MapSpec, Operation, OperationKind, RequestReply,
-        StepSpec, Withdrawal,
+        Advance, AttemptOutcome, Certainty, Commit, HandledRequest, MapSpec, Operation,
+        OperationKind, RequestReply, StepSpec, Withdrawal,
     },
-    entry::{Commit, HandledRequest},
     ids::{FeatureLevel, Name, OperationNo, PayloadId, Seq},
     large_payload, levels,
     reply::Rejected,

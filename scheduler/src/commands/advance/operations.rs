@@ -9,13 +9,17 @@ use super::{
 use crate::{
     apply_context::ApplyContext,
     commands::{
-        answer_wait::register_token, children::start_child, emit, grant_lease::remember_undo,
-        limit_queue::schedule_step, open_requests, reopen_waits::take_waiting, undos,
-    },
-    commands::{
         entities,
-        named_keys::{self, Occurrence},
-        outgoing,
+        leases::grant_lease::remember_undo,
+        limits::limit_queue::schedule_step,
+        requests::{open_requests, outgoing},
+        runs::children::start_child,
+        steps::{
+            emit,
+            named_keys::{self, Occurrence},
+            undos,
+        },
+        waits::{answer_wait::register_token, reopen_waits::take_waiting},
     },
     effect::Effect,
     entry::{Advance, Certainty, Operation, OperationKind, StepSpec, TimerSpec},

@@ -8,12 +8,10 @@ use super::Changes;
 use crate::{
     apply_context::ApplyContext,
     commands::{
-        children::withdraw_child,
-        completed_children::reopen,
-        ending::withdraw_step,
-        open_requests,
-        signal::{put_back, serve_waits},
-        undos::undo_child,
+        requests::open_requests,
+        runs::{children::withdraw_child, completed_children::reopen, ending::withdraw_step},
+        steps::undos::undo_child,
+        waits::signal::{put_back, serve_waits},
     },
     entry::{Operation, OperationKind, Withdrawal},
     ids::{Name, OperationNo, Ticket, Token},

@@ -7,9 +7,8 @@ use crate::{
     apply_context::ApplyContext,
     bounds,
     commands::{
-        dead_letters::Refusal,
-        named_keys::{self, Occurrence},
-        open_requests, outgoing,
+        requests::{dead_letters::Refusal, open_requests, outgoing},
+        steps::named_keys::{self, Occurrence},
     },
     entry::{Advance, Commit, HandledRequest, Operation, OperationKind, RequestReply, StateChange},
     ids::{Digest, Name, OperationNo, RequestId, StepKey},

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::entity_of;
 use crate::{
     apply_context::ApplyContext,
-    commands::{dead_letters::retries, fold_journal::delete_payloads},
+    commands::{requests::dead_letters::retries, runs::fold_journal::delete_payloads},
     entry::StateChange,
     ids::{PayloadId, RunId},
     rows::{Fault, Key, ReadRows, Row, Rows, TypedRows},

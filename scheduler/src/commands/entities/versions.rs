@@ -10,8 +10,8 @@ use crate::{
     apply_context::ApplyContext,
     bounds,
     commands::{
-        dead_letters::retries, ending::store_or_finish, lost_lease::lose_driver_lease,
-        start::version_for,
+        leases::lost_lease::lose_driver_lease, requests::dead_letters::retries,
+        runs::ending::store_or_finish, starts::start::version_for,
     },
     effect::Effect,
     entry::StateChange,

@@ -1,7 +1,7 @@
 //! What else can happen to a run that waits for further starts: pauses, timeouts, restarts, deploys and restores.
 
 use holdfast_scheduler::{
-    commands::store_part,
+    commands::calls::store_part,
     recovery::keys_at_risk::{self, Risk},
 };
 

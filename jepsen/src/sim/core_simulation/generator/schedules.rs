@@ -4,7 +4,7 @@ use std::iter::successors;
 
 use bytes::Bytes;
 use holdfast_scheduler::{
-    commands::change_schedule::revision,
+    commands::starts::change_schedule::revision,
     entry::{
         ChangeSchedule, ClientCommand, Command, IfEnded, LeaderCommand, NewSchedule, Overlap,
         PassedTime, RunSchedule, ScheduleChange, ScheduleSpec, ScheduleUpdate, ScheduledTime,

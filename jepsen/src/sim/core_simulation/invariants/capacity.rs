@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_scheduler::{
-    commands::stopping_attempts,
+    commands::limits::stopping_attempts,
     entry::{ClientCommand, OperationKind, Work},
     ids::{Fence, SessionId},
     reply::Reply,

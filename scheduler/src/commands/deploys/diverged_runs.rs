@@ -1,0 +1,139 @@
+//! Runs whose journals do not fit the code of a worker: they go to another worker, or are quarantined until one connects.
+//!
+//! From level `REFUSED_RUNS_QUARANTINED` on, no run is ready if all workers that serve it have refused it, because nothing would move it
+//! and nothing would show that. This is checked whenever such a run is stored, and whenever a session ends or changes.
+
+use std::sync::Arc;
+
+use crate::{
+    apply_context::ApplyContext,
+    commands::runs::{change_run::resume_run, ending::store_or_finish},
+    ids::{RunId, SessionId},
+    levels,
+    reply::{Reply, Status},
+    rows::{Fault, ReadRows, Rows, TypedRows},
+    values::run::{REFUSALS_MAX, Run},
+    views,
+};
+
+/// The reason of a quarantine if the journal does not have the difference any more.
+const DIVERGED: &str = "replay diverged: the code of no connected worker fits the journal";
+
+/// Records that the code of the driver does not fit the journal. The run is quarantined unless another worker is connected
+/// that has not tried it yet, for example because the others were upgraded already.
+pub fn record_refusal<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+    difference: String,
+) -> Result<(), Fault> {
+    let row = context.append_journal(run, |row| row.note = Some(difference.clone()));
+    if context.level >= levels::REFUSED_RUNS_QUARANTINED {
+        run.diverged_at = Some(row.seq);
+    }
+    if let Some(drive) = run
+        .drive
+        .filter(|_| context.level >= levels::DIVERGED_RUNS_MOVE)
+    {
+        run.refused_by.push(drive.session);
+        if run.refused_by.len() < REFUSALS_MAX && !is_refused_by_all(context, run)? {
+            return Ok(());
+        }
+    }
+    quarantine(run, difference);
+    Ok(())
+}
+
+/// Quarantines a run that is ready although no connected worker will take it. Returns whether it did.
+pub fn quarantine_if_refused<R: Rows>(
+    context: &ApplyContext<'_, R>,
+    run: &mut Run,
+) -> Result<bool, Fault> {
+    let was_refused = !run.refused_by.is_empty() && run.status() == Status::Ready;
+    if !was_refused || context.level < levels::REFUSED_RUNS_QUARANTINED {
+        return Ok(false);
+    }
+    // Without any worker, the run waits for one like all others of its version.
+    if serving_sessions(context, run)?.is_empty() || !is_refused_by_all(context, run)? {
+        return Ok(false);
+    }
+    let row = match run.diverged_at {
+        Some(seq) => context.journal_row(&run.id, run.generation, seq)?,
+        None => None,
+    };
+    let difference = row.and_then(|row| row.note.clone());
+    quarantine(run, difference.unwrap_or_else(|| DIVERGED.to_owned()));
+    Ok(true)
+}
+
+/// Checks all ready runs after the workers have changed. Each run has a savepoint of its own.
+pub fn quarantine_refused_runs<R: Rows>(context: &mut ApplyContext<'_, R>) -> Result<(), Fault> {
+    if context.level < levels::REFUSED_RUNS_QUARANTINED {
+        return Ok(());
+    }
+    let ready = &context.indexes().ready;
+    let mut classes = ready.classes().values().flatten();
+    if classes.all(|(class, _)| class.refused_by.is_empty()) {
+        return Ok(()); // without a look at each run of a backlog
+    }
+    let ready = ready.work().iter();
+    let refused = ready.filter(|(_, ready)| !ready.class.refused_by.is_empty());
+    let refused: Vec<RunId> = refused.map(|(work, _)| work.run().clone()).collect();
+    for id in &refused {
+        context.with_run_savepoint(id, |context| {
+            let Some(mut run) = context.run(id)?.map(Arc::unwrap_or_clone) else {
+                return Ok(Reply::NothingToDo);
+            };
+            if quarantine_if_refused(context, &mut run)? {
+                store_or_finish(context, run)?;
+            }
+            Ok(Reply::Done)
+        })?;
+    }
+    Ok(())
+}
+
+/// Lets runs continue whose journals no worker could replay so far. The code of this one may fit them.
+pub fn resume_for<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    session: SessionId,
+) -> Result<(), Fault> {
+    let Some(session) = context.session(session)? else {
+        return Ok(());
+    };
+    for id in context.indexes().diverged.clone() {
+        let Some(run) = context.run(&id)? else {
+            continue;
+        };
+        if session.can_take(&run.driver_needs()) && !run.refused_by.contains(&session.id) {
+            let mut run = Arc::unwrap_or_clone(run);
+            let (refused_by, suspects) = (run.refused_by.clone(), run.suspects.clone());
+            resume_run(context, &mut run, "another worker has connected")?;
+            run.refused_by = refused_by;
+            if context.level >= levels::SUSPECTS_OUTLAST_NEW_CODE {
+                run.suspects = suspects; // otherwise the run could kill one fitting worker after the other
+            }
+            store_or_finish(context, run)?;
+        }
+    }
+    Ok(())
+}
+
+/// The run keeps its refusals, so that it resumes by itself for another worker.
+fn quarantine(run: &mut Run, evidence: String) {
+    let refused_by = std::mem::take(&mut run.refused_by);
+    run.quarantine(evidence);
+    run.refused_by = refused_by;
+}
+
+fn is_refused_by_all(rows: &impl ReadRows, run: &Run) -> Result<bool, Fault> {
+    let sessions = serving_sessions(rows, run)?;
+    Ok(sessions.iter().all(|id| run.refused_by.contains(id)))
+}
+
+/// The sessions that have registered the version of a run, and can replay its journal's protocol.
+fn serving_sessions(rows: &impl ReadRows, run: &Run) -> Result<Vec<SessionId>, Fault> {
+    let needs = run.driver_needs();
+    let sessions = views::sessions(rows)?.into_iter();
+    let serving = sessions.filter(|session| session.can_take(&needs));
+    Ok(serving.map(|session| session.id).collect())
+}
