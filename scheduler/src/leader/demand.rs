@@ -38,10 +38,11 @@ impl LeaderCore {
         self.demand_paused_until = mono + PAUSE_MS + open.len() as u64 / WORKERS_PER_MS;
         for session in open {
             let waiting = self.view.waiting_for(session, &self.sessions);
+            let proposed = self.view.transient.reserved.count(session);
             let Some(load) = self.view.transient.loads.get_mut(&session) else {
                 continue;
             };
-            if load.is_about_to_use_only_place()
+            if load.is_about_to_use_only_place(proposed)
                 && mono < *load.withheld_since.get_or_insert(mono) + FIRST_STEP_MS
             {
                 self.is_demand_outdated = true;
@@ -50,7 +51,7 @@ impl LeaderCore {
             load.withheld_since = None;
             let demand = Demand {
                 share: load.capacity.share.number,
-                used: load.used() + load.proposed,
+                used: load.used() + proposed,
                 waiting: u32::try_from(waiting)
                     .unwrap_or(u32::MAX)
                     .min(load.capacity.total),

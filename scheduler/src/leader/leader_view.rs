@@ -26,6 +26,7 @@ use super::{
     abilities::Abilities,
     lease_watch::{LeaseWatch, Leases},
     limit_watch::LimitWatch,
+    reservations::Reservations,
     schedule_watch::ScheduleWatch,
     waiting_work::WaitingWork,
     worker_health::WorkerHealth,
@@ -55,10 +56,7 @@ pub(super) struct Transient {
     lease_watch: Option<LeaseWatch>,
     /// All ready work except for the reserved.
     pub(super) waiting: WaitingWork,
-    /// Work for which a lease was proposed, and the session that gets it.
-    pub(super) reserved: BTreeMap<Work, SessionId>,
-    /// How often each session is in `reserved`.
-    pub(super) reserved_counts: BTreeMap<SessionId, usize>,
+    pub(super) reserved: Reservations,
     /// Queues to match again.
     pub(super) changed_queues: BTreeSet<Needs>,
     /// The queues that got the last of the possible grants. They come last, so that a long one does not delay the others.
@@ -279,7 +277,7 @@ impl LeaderView {
     }
 
     fn add_ready(&mut self, work: Work, ready: ReadyWork) {
-        if !self.transient.reserved.contains_key(&work) {
+        if !self.transient.reserved.contains(&work) {
             self.transient.add_waiting(work.clone(), &ready);
         }
         if let Needs::Session(driver) = ready.class.needs {
@@ -331,9 +329,20 @@ impl LeaderView {
             return;
         };
         change(load);
-        if load.free() > 0 {
+        self.match_if_free(session);
+    }
+
+    /// Matches the queues of a session with a capacity again, if it has a place left.
+    pub(super) fn match_if_free(&mut self, session: SessionId) {
+        if self.free_places(session).is_some_and(|free| free > 0) {
             self.match_queues_of(session);
         }
+    }
+
+    /// `None` for a session without a capacity.
+    pub(super) fn free_places(&self, session: SessionId) -> Option<u32> {
+        let load = self.transient.loads.get(&session)?;
+        Some(load.free(self.transient.reserved.count(session)))
     }
 
     fn set_capacity(&mut self, session: SessionId, capacity: Capacity) {
@@ -355,8 +364,6 @@ impl LeaderView {
                 }
             }
         }
-        let reserved = self.transient.reserved.values();
-        load.proposed = reserved.map(|other| u32::from(*other == session)).sum();
         load
     }
 
@@ -411,7 +418,8 @@ impl LeaderView {
     pub(super) fn begin_epoch(&mut self, mono: u64) {
         self.watch_leases(mono);
         // Followers keep the order of the waiting work, so a backlog does not prolong a failover.
-        let reserved: Vec<Work> = self.transient.reserved.keys().cloned().collect();
+        let reserved = self.transient.reserved.iter();
+        let reserved: Vec<Work> = reserved.map(|(work, _)| work.clone()).collect();
         for work in &reserved {
             self.release(work);
         }
@@ -494,24 +502,19 @@ impl LeaderView {
             self.transient.add_waiting(work.clone(), ready);
         }
         if let Some(session) = session {
-            let counts = &mut self.transient.reserved_counts;
-            if let Some(count) = counts.remove(&session).filter(|count| *count > 1) {
-                counts.insert(session, count - 1);
-            }
-            self.change_load(session, |load| load.proposed -= 1);
             self.match_queues_of(session); // it may have its credit again, or be idle enough for exclusive work
         }
     }
 
     /// Whether a session has no lease, and none was proposed for it.
     pub(super) fn is_idle(&self, session: SessionId) -> bool {
-        !self.has_leases(session) && !self.transient.reserved_counts.contains_key(&session)
+        !self.has_leases(session) && self.transient.reserved.count(session) == 0
     }
 
     /// The number of leases that a session has, or that were proposed for it.
     pub(super) fn amount_of_work(&self, session: SessionId) -> usize {
-        let proposed = self.transient.reserved_counts.get(&session);
-        self.leases.get(&session).map_or(0, BTreeMap::len) + proposed.unwrap_or(&0)
+        let proposed = self.transient.reserved.count(session);
+        self.leases.get(&session).map_or(0, BTreeMap::len) + proposed as usize
     }
 
     /// Whether a run has a driver or waits for one. Call this on the leader, because followers do not know the drivers.

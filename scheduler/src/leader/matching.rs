@@ -21,7 +21,6 @@ use super::{
     LeaderView, Sessions,
     sessions::{CreditKind, UsedCredit},
     waiting_work::{Head, Queue},
-    worker_load::WorkerLoad,
 };
 use crate::{
     bounds,
@@ -138,9 +137,8 @@ impl LeaderView {
         if let Some(ready) = self.ready.get(&work) {
             self.transient.waiting.remove(&work, ready);
         }
-        self.transient.reserved.insert(work.clone(), session);
-        *self.transient.reserved_counts.entry(session).or_default() += 1;
-        self.change_load(session, |load| load.proposed += 1);
+        self.transient.reserved.add(work.clone(), session);
+        self.match_if_free(session);
         GrantLease {
             work,
             session,
@@ -187,7 +185,7 @@ impl LeaderView {
         class: &WorkClass,
     ) -> Option<(GrantLease, UsedCredit)> {
         let work = Work::Run(run.clone());
-        let is_known = self.transient.reserved.contains_key(&work) || self.has_run(run);
+        let is_known = self.transient.reserved.contains(&work) || self.has_run(run);
         if is_known || self.transient.waiting.has(&class.needs) {
             return None;
         }
@@ -204,8 +202,8 @@ impl LeaderView {
     ) -> Option<SessionId> {
         let room = |session: &SessionId| {
             let credit = sessions.free_credit(*session, credit_kind(&class.needs));
-            let load = self.transient.loads.get(session);
-            load.map_or(credit, |load| credit.min(load.free().into()))
+            let places = self.free_places(*session);
+            places.map_or(credit, |places| credit.min(places.into()))
         };
         let can_take =
             |session: &SessionId| room(session) > 0 && self.may_take(*session, class, sessions);
@@ -304,7 +302,7 @@ impl LeaderView {
         let load = self.transient.loads.get(&session);
         let own_queues = self.transient.waiting.queues(&Needs::Session(session));
         let mut own_steps = own_queues.filter_map(Queue::first);
-        load.is_some_and(WorkerLoad::has_enough_runs)
+        load.is_some_and(|load| load.has_enough_runs(self.transient.reserved.count(session)))
             && own_steps.any(|step| step.priority.0 >= priority)
     }
 

@@ -19,6 +19,7 @@ mod matching;
 mod messages;
 mod new_leader;
 mod overview;
+mod reservations;
 mod schedule_watch;
 mod sessions;
 mod waiting_work;

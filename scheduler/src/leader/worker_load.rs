@@ -1,6 +1,6 @@
 //! `WorkerLoad`: the places that a worker with a capacity has in use, as the leader counts them.
 //!
-//! `commands::leases::room` has the rules, and the exact count. This one also has the leases that are only proposed.
+//! `commands::leases::room` has the rules, and the exact count. `proposed` is the count in `Reservations`.
 
 use std::collections::BTreeMap;
 
@@ -16,8 +16,6 @@ const ROUNDS_BEFORE_FURTHER_RUN: u32 = 4;
 #[derive(Debug)]
 pub(super) struct WorkerLoad {
     pub(super) capacity: Capacity,
-    /// Leases that are proposed, and have no outcome yet.
-    pub(super) proposed: u32,
     /// What the worker has learned last on its current stream.
     pub(super) reported: Option<Demand>,
     /// Since when the worker does not get a newer demand.
@@ -55,7 +53,6 @@ impl WorkerLoad {
     pub(super) fn new(capacity: Capacity) -> Self {
         Self {
             capacity,
-            proposed: 0,
             reported: None,
             withheld_since: None,
             runs: BTreeMap::new(),
@@ -70,21 +67,22 @@ impl WorkerLoad {
         self.places + self.capacity.stopping
     }
 
-    pub(super) fn free(&self) -> u32 {
-        self.capacity.free(self.places + self.proposed)
+    pub(super) fn free(&self, proposed: u32) -> u32 {
+        self.capacity.free(self.places + proposed)
     }
 
     /// Whether the partition has only one place, and has given it to a run that has not begun a step yet.
-    pub(super) fn is_about_to_use_only_place(&self) -> bool {
+    pub(super) fn is_about_to_use_only_place(&self, proposed: u32) -> bool {
         let mut runs = self.runs.values();
-        self.capacity.share.places == 1 && self.free() == 0 && runs.all(|run| run.attempts == 0)
+        self.capacity.share.places == 1
+            && self.free(proposed) == 0
+            && runs.all(|run| run.attempts == 0)
     }
 
-    pub(super) fn has_enough_runs(&self) -> bool {
+    pub(super) fn has_enough_runs(&self, proposed: u32) -> bool {
         let places = self.capacity.share.places.max(1);
-        self.drives + self.proposed >= places.saturating_mul(RUNS_PER_PLACE)
-            && self.attempts_since_last_run / ROUNDS_BEFORE_FURTHER_RUN
-                < self.drives + self.proposed
+        self.drives + proposed >= places.saturating_mul(RUNS_PER_PLACE)
+            && self.attempts_since_last_run / ROUNDS_BEFORE_FURTHER_RUN < self.drives + proposed
     }
 
     pub(super) fn add_lease(&mut self, work: &Work) {
