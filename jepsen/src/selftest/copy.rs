@@ -149,6 +149,12 @@ impl PlantedCopy {
         cargo
             .current_dir(&self.sources)
             .env("CARGO_TARGET_DIR", &self.target);
+        // A debug assertion would stop many bugs before the invariant that has to prove itself.
+        for profile in ["dev", "sim"] {
+            let setting =
+                format!("profile.{profile}.package.holdfast-scheduler.debug-assertions=false");
+            cargo.args(["--config", &setting]);
+        }
         cargo
     }
 }

@@ -80,6 +80,7 @@ impl Map {
 
     /// Returns the number of the item that begins now.
     pub fn begin_item(&mut self) -> OperationNo {
+        debug_assert!(self.items_left() > 0, "a map begins more items than it has");
         let position = if self.again.is_empty() {
             self.begun += 1;
             self.begun - 1
@@ -98,6 +99,10 @@ impl Map {
     /// Records how an item ended. No item may fail after the one that stops the map, so that the
     /// journal has no failures that the stop has caused.
     pub fn end_item(&mut self, item: OperationNo, outcome: Outcome) {
+        debug_assert!(
+            self.position_of(item) < self.begun,
+            "an item ends that has not begun"
+        );
         match &outcome {
             Outcome::Done(_) => self.done += 1,
             Outcome::Failed {

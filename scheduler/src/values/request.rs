@@ -155,6 +155,10 @@ impl OpenRequests {
     }
 
     pub fn remove(&mut self, number: u64, input: &Bytes) {
+        debug_assert!(
+            self.get(number).is_some(),
+            "a request gets a second outcome"
+        );
         self.list.retain(|request| request.number != number);
         self.bytes -= input.len() as u64;
     }

@@ -133,6 +133,7 @@ impl Attempts {
     }
 
     pub fn send(&mut self, key: OutgoingKey) {
+        debug_assert!(self.sent().is_none(), "a request is sent twice");
         self.count = self.count.saturating_add(1);
         self.state = AttemptState::Sent(key);
     }
@@ -160,6 +161,11 @@ impl Attempts {
     }
 
     pub fn grant_lease(&mut self, session: SessionId, fence: Fence, now: Timestamp) {
+        debug_assert!(self.lease().is_none(), "a step gets a second lease");
+        debug_assert!(
+            !self.is_held(),
+            "an attempt begins although a person has to decide"
+        );
         self.count = self.count.saturating_add(1);
         self.lost = None;
         self.state = AttemptState::Leased(StepLease {
