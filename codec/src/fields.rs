@@ -209,6 +209,30 @@ macro_rules! message {
     )* };
 }
 
+/// Declares a flat message whose type keeps some of the fields in parts (`RunPart`). After the numbers, it says where each
+/// field belongs.
+macro_rules! message_with_parts {
+    (
+        $type:ident { $($numbers:tt => $field:ident,)* }
+        own { $($own:ident,)* }
+        parts { $($part:ident: $fields:ident $names:tt,)* }
+    ) => {
+        impl $crate::fields::Message for $type {
+            fn read_fields(reader: $crate::fields::Reader<'_>) -> Result<Self, $crate::DecodeError> {
+                use holdfast_scheduler::values::run::RunPart;
+                read_fields!(reader, stringify!($type), { $($numbers => $field),* });
+                Ok(Self { $($own,)* $($part: RunPart::from_stored($fields $names),)* })
+            }
+
+            fn write_fields(&self, out: &mut $crate::fields::Writer) {
+                let Self { $($own,)* $($part,)* } = self;
+                $( let $fields $names = &**$part; )*
+                $( write_field!(out, $numbers => $field); )*
+            }
+        }
+    };
+}
+
 /// Declares maps, whose entries are messages.
 macro_rules! map {
     ($($type:ty as $entry:tt { $($numbers:tt => $field:ident),* })*) => { $(

@@ -28,7 +28,7 @@ use crate::{
         ended_runs::{EndedRuns, minute_of_day},
         limit::Limit,
         loss::Loss,
-        run::{FinishedRun, LastFold, PartitionRow, RestartData, Run},
+        run::{FinishedRun, LastFold, Mode, PartitionRow, RestartData, Run},
     },
 };
 
@@ -174,7 +174,7 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
     /// Quarantines a run whose driver does not know the reason. The driver has to stop its steps, because a person may
     /// resume or cancel the run at any time.
     pub fn quarantine(&mut self, run: &mut Run, evidence: String) {
-        if let Some(drive) = run.drive {
+        if let Some(drive) = run.driver.lease {
             self.emit(Effect::Stop {
                 work: Work::Run(run.id.clone()),
                 session: drive.session,
@@ -293,6 +293,14 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
 
     pub fn store_run(&mut self, run: impl Into<Arc<Run>>) {
         let mut run = run.into();
+        debug_assert!(
+            run.driver.lease.is_none() || !matches!(run.mode, Mode::Quarantined { .. }),
+            "a quarantined run has a driver"
+        );
+        debug_assert!(
+            run.undos.is_sorted_by_key(|undo| undo.operation),
+            "undos are out of order"
+        );
         if self.level >= levels::RETRYING_INDEX && run.has_outdated_marks() {
             Arc::make_mut(&mut run).mark_failing(self.now);
         }
@@ -316,6 +324,7 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
             "run {} ends while a step is leased",
             run.id
         );
+        debug_assert_eq!(run.children.open, 0, "a run ends before its children");
         for mut map in std::mem::take(&mut run.maps) {
             if let Some(items) = map.take_outcomes() {
                 self.append_journal(&mut run, |row| row.items = Some(items));
@@ -335,7 +344,7 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
         let kept_for_parent =
             self.level >= levels::COMPLETED_CHILDREN_UNDONE && run.is_undone_with_parent(&end);
         let has_function = run.entity.is_none();
-        let is_whole = has_function && run.folded.first_row == Seq(0);
+        let is_whole = has_function && run.journal.folded.first_row == Seq(0);
         let keeps_fold = has_function
             && !is_whole
             && !matches!(end, End::Completed(_))
@@ -343,25 +352,29 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
         if kept_for_parent {
             self.keep_for_parent(&run);
         } else if !keeps_fold || run.undos.is_empty() {
-            for seq in &run.folded.kept_rows {
+            for seq in &run.journal.folded.kept_rows {
                 self.delete(Key::Journal(run.id.clone(), run.generation, *seq));
             }
         }
         // A run that began below level `TIMEOUT_REMEMBERED` only remembers when it times out.
         let since_start = |due: Timestamp| due.since(run.started);
-        let timeout = run.timeout.or(run.due.map(since_start));
+        let timeout = run
+            .time_limit
+            .timeout
+            .or(run.time_limit.due.map(since_start));
 
         let failed_step = run.failed_step(&end).cloned();
         let restart = RestartData {
             undos: run.undos,
-            kept: run.kept,
-            unanswered: run.unanswered,
-            protocol: run.protocol,
-            fold: keeps_fold.then_some(LastFold {
-                journal: run.folded,
-                has_undoable_children: run.has_undoable_children,
+            kept: run.inherited.kept.clone(),
+            unanswered: run.inherited.unanswered.clone(),
+            protocol: run.journal.protocol,
+            fold: keeps_fold.then(|| LastFold {
+                journal: run.journal.folded.clone(),
+                has_undoable_children: run.children.has_undoable,
             }),
         };
+        let (driver, recent) = (run.driver.into_fields(), run.recent.into_fields());
         let finished = FinishedRun {
             id: run.id.clone(),
             generation: run.generation,
@@ -376,17 +389,17 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
             kept_longer: Millis(0),
             end,
             failed_step,
-            journal_rows: run.next_seq,
-            failure_rows: run.failure_rows,
+            journal_rows: run.journal.next_seq,
+            failure_rows: run.step_failures.rows,
             // After a newer lease, not even a repeat of the old Advance gets its reply.
-            last_advance: run
+            last_advance: driver
                 .last_advance
-                .filter(|last| run.newest_fence == Some(last.fence)),
-            reports: run.reports,
-            answers: run.answers,
+                .filter(|last| driver.newest_fence == Some(last.fence)),
+            reports: recent.reports,
+            answers: recent.answers,
             attributes: run.attributes,
             warnings: run.warnings,
-            parent: run.parent,
+            parent_span: run.parent_span,
             parent_run: run.parent_run,
             restart: Some(restart)
                 .filter(|_| (is_whole || keeps_fold) && self.level >= levels::RESTARTS),
@@ -417,10 +430,8 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
             return;
         };
         let key = Key::UndoableChild(link.run.clone(), link.generation, Reverse(link.operation));
-        let child = Run {
-            buffered: (0, 0), // the signals are deleted
-            ..child.clone()
-        };
+        let mut child = child.clone();
+        child.signals.forget_buffered(); // the signals are deleted
         self.put(key, Row::UndoableChild(Arc::new(child)));
     }
 }

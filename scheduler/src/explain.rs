@@ -113,7 +113,7 @@ pub fn run_for<R: ReadRows + ?Sized>(
             evidence.extend(signals::unread(rows, run)?);
             evidence.extend(requests::open(run));
             evidence.extend(requests::full_queue(run));
-            let next_version = run.folded.next_version;
+            let next_version = run.journal.folded.next_version;
             evidence.extend(next_version.map(|next| format!("moves to v{next} at its next fold")));
             evidence.extend(unserved_steps(reader, rows, run)?);
             evidence.extend(room::evidence(reader, rows, queues, run, now)?);
@@ -147,7 +147,7 @@ pub fn lacks_worker<R: ReadRows + ?Sized>(rows: &R, run: &AnyRun) -> Result<bool
     };
     let is_scheduled = |step: &Step| matches!(step.attempts.state, AttemptState::Scheduled { .. });
     let steps = run.steps().filter(|(_, step)| is_scheduled(step));
-    let driver = run.ready_since.map(|_| run.driver_needs());
+    let driver = run.driver.ready_since.map(|_| run.driver_needs());
     let needs = steps.map(|(_, step)| run.step_needs(step)).chain(driver);
     for needs in needs {
         if !is_served(rows, &needs)? {
@@ -202,7 +202,7 @@ fn explain_open_run<R: ReadRows + ?Sized>(
             Some((_, key)) => format!("undoing: {}", sent::explain(rows, queues, run, key, now)?),
             None => undoing::explain_ending(rows, run, end, now)?,
         },
-        Mode::Live => match (&run.drive, run.ready_since) {
+        Mode::Live => match (&run.driver.lease, run.driver.ready_since) {
             (None, Some(since)) => explain_missing_driver(rows, run, since, now)?,
             (None, None) => explain_waiting(rows, queues, run, now)?,
             (Some(drive), _) if run.local_steps_in_flight() > 0 => {
@@ -301,13 +301,13 @@ fn explain_missing_driver<R: ReadRows + ?Sized>(
     } else if !is_served(rows, &run.driver_needs())? {
         format!(
             "waiting for {waited} for a worker of a newer release: the journal needs worker protocol {}, which no worker of {name}@v{version} supports",
-            run.protocol
+            run.journal.protocol
         )
-    } else if !run.refused_by.is_empty() {
+    } else if !run.worker_failures.refused_by.is_empty() {
         format!(
             "waiting for {waited} for another worker of {name}@v{version}: the code of the last one does not fit the journal"
         )
-    } else if run.is_exclusive() {
+    } else if run.worker_failures.is_exclusive() {
         format!("waiting for {waited} for an idle worker: workers were lost while running it")
     } else if room::has_capacity(rows, &run.driver_needs())? {
         format!("waiting for {waited} for room at a worker of {name}@v{version}")
@@ -395,7 +395,7 @@ fn explain_waiting<R: ReadRows + ?Sized>(
     if let Some((_, step)) = run.steps().next() {
         return explain_step(rows, queues, run, step, now);
     }
-    if run.open_children > 0 {
+    if run.children.open > 0 {
         return Ok(format!("waiting for {}", describe_children(rows, run)?));
     }
     let first = run.open.values().min_by_key(|open| {
@@ -447,7 +447,7 @@ fn explain_waiting<R: ReadRows + ?Sized>(
 
 /// Names an open child with its status, and says how many others there are.
 fn describe_children<R: ReadRows + ?Sized>(rows: &R, run: &Run) -> Result<String, Fault> {
-    let count = run.open_children;
+    let count = run.children.open;
     let Some(child) = views::newest_open_child(rows, run)? else {
         return Ok(format!("{count} child runs"));
     };
@@ -591,7 +591,7 @@ fn evidence(run: &Run, now: Timestamp) -> Vec<String> {
             undo.undo, undo.step
         ));
     }
-    match run.suspects.len() {
+    match run.worker_failures.suspects.len() {
         0 => {}
         1 => lines.push("1 worker was lost while running it".to_owned()),
         lost => lines.push(format!("{lost} workers were lost while running it")),
@@ -696,7 +696,7 @@ fn with_reason(text: String, reason: &str) -> String {
 /// `apply` stores this text, so another wording needs a new feature level.
 pub fn activity_at_timeout(run: &Run, now: Timestamp) -> String {
     // A scheduled run was created before it began. Runs of the first release have no `timeout`.
-    let began = match (run.due, run.timeout) {
+    let began = match (run.time_limit.due, run.time_limit.timeout) {
         (Some(due), Some(timeout)) => Timestamp(due.0.saturating_sub(timeout.0)),
         _ => run.started,
     };
@@ -712,7 +712,7 @@ pub fn activity_at_timeout(run: &Run, now: Timestamp) -> String {
             &attempts.last_error,
         );
     }
-    if run.open_children > 0 {
+    if run.children.open > 0 {
         return format!("{after}, waiting for child runs");
     }
     let awaited = run.open.values().find_map(|open| match &open.kind {
@@ -723,7 +723,7 @@ pub fn activity_at_timeout(run: &Run, now: Timestamp) -> String {
     match awaited {
         Some(awaited) => format!("{after}, waiting for {awaited}"),
         None if run.waits_for_turn() => format!("{after}, waiting for its turn"),
-        None if run.drive.is_none() && run.ready_since.is_some() => {
+        None if run.driver.lease.is_none() && run.driver.ready_since.is_some() => {
             format!("{after}, waiting for a worker")
         }
         None => after,

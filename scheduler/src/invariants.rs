@@ -136,17 +136,17 @@ fn check_run(run: &Run, violations: &mut Vec<String>) {
     if fences.len() != leases.len() {
         violations.push(format!("run {id} has two leases under one fence"));
     }
-    if let Some(drive) = &run.drive
-        && run.newest_fence != Some(drive.fence)
+    if let Some(drive) = &run.driver.lease
+        && run.driver.newest_fence != Some(drive.fence)
     {
         violations.push(format!("run {id} is driven under an older fence"));
     }
-    if let Some(cached) = &run.cached
-        && (run.drive.is_some() || cached.shown_from > run.next_seq)
+    if let Some(cached) = &run.driver.cached
+        && (run.driver.lease.is_some() || cached.shown_from > run.journal.next_seq)
     {
         violations.push(format!("run {id} cannot be cached by a worker like this"));
     }
-    if matches!(run.mode, Mode::Quarantined { .. }) && run.drive.is_some() {
+    if matches!(run.mode, Mode::Quarantined { .. }) && run.driver.lease.is_some() {
         violations.push(format!("run {id} is quarantined and has a driver"));
     }
     let is_idle = |step: &Step| {
@@ -243,7 +243,7 @@ fn check_leases<R: ReadRows + ?Sized>(
         if matches!(run.mode, Mode::Quarantined { .. }) {
             continue; // such leases end when the run is resumed
         }
-        let driver = run.drive.map(|drive| drive.session);
+        let driver = run.driver.lease.map(|drive| drive.session);
         let is_orphan = |step: &Step| {
             let lease = step.attempts.lease().filter(|_| step.is_local());
             lease.is_some_and(|lease| Some(lease.session) != driver)
@@ -269,7 +269,7 @@ fn check_children(runs: &[Arc<Run>], violations: &mut Vec<String>) {
         }
     }
     for run in runs {
-        let (id, stored) = (&run.id, (run.open_children, run.withdrawn_children));
+        let (id, stored) = (&run.id, (run.children.open, run.children.withdrawn));
         let open = counted.remove(&(id, run.generation)).unwrap_or_default();
         if stored != open {
             violations.push(format!(
@@ -327,8 +327,9 @@ fn check_signals<R: ReadRows + ?Sized>(
     })?;
     for run in runs {
         let (count, bytes, names) = buffered.remove(&run.id).unwrap_or_default();
-        if run.buffered != (count, bytes) {
-            let (id, counted) = (&run.id, run.buffered);
+        let counted = (run.signals.buffered, run.signals.buffered_bytes);
+        if counted != (count, bytes) {
+            let id = &run.id;
             violations.push(format!(
                 "run {id} counts {counted:?} buffered signals, there are {count}"
             ));

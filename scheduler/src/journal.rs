@@ -5,8 +5,8 @@ use std::sync::Arc;
 use crate::{
     apply_context::ApplyContext,
     effect::Effect,
-    ids::{DeliveryNo, OperationNo, Ticket},
-    large_payload, levels,
+    ids::{OperationNo, Ticket},
+    levels,
     reply::{ItemOutcomes, JournalRow, Outcome},
     rows::{Key, Row, Rows},
     values::run::Run,
@@ -20,7 +20,7 @@ impl<R: Rows> ApplyContext<'_, R> {
         fill: impl FnOnce(&mut JournalRow),
     ) -> Arc<JournalRow> {
         let mut row = JournalRow {
-            seq: run.next_seq,
+            seq: run.journal.next_seq,
             at: self.now,
             position: (self.log_index.0, self.slot.0),
             signal_ticket: (0, 0),
@@ -33,13 +33,7 @@ impl<R: Rows> ApplyContext<'_, R> {
             note: None,
         };
         fill(&mut row);
-        run.next_seq.0 += 1;
-        if self.level >= levels::JOURNAL_COUNTED {
-            run.journal_bytes += large_payload::replayed_bytes(&row);
-            if row.seen.is_none() {
-                run.last_delivery = row.delivery.unwrap_or(DeliveryNo(0));
-            }
-        }
+        run.journal.append(&row, self.level);
         let row = Arc::new(row);
         self.put(
             Key::Journal(run.id.clone(), run.generation, row.seq),
@@ -51,10 +45,7 @@ impl<R: Rows> ApplyContext<'_, R> {
     /// Writes to the journal what happened outside of the run, and informs the driver. A run
     /// without a driver becomes ready.
     pub fn deliver(&mut self, run: &mut Run, delivery: Delivery) {
-        let number = run.drive.as_mut().map(|drive| {
-            drive.delivery.0 += 1;
-            drive.delivery
-        });
+        let number = run.driver.next_delivery();
         let signal_ticket = delivery
             .signal_ticket
             .filter(|_| self.level >= levels::ORDER_OF_ARRIVAL);
@@ -66,7 +57,7 @@ impl<R: Rows> ApplyContext<'_, R> {
             row.cancel = delivery.cancel;
             row.note = delivery.note;
         });
-        match run.drive {
+        match run.driver.lease {
             None => run.wake(self.now),
             Some(drive) => self.emit(Effect::JournalGrew {
                 run: run.id.clone(),

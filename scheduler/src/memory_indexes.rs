@@ -98,9 +98,9 @@ impl IndexedRun {
         let mut undos = run.undos.iter().filter_map(|undo| undo.attempts.as_ref());
         Self {
             due: run.next_due(),
-            is_active: run.drive.is_some()
-                || run.ready_since.is_some()
-                || !run.suspects.is_empty()
+            is_active: run.driver.lease.is_some()
+                || run.driver.ready_since.is_some()
+                || !run.worker_failures.suspects.is_empty()
                 || run.waits_for_other_code()
                 || run.serial_place.is_some()
                 || run.open_input.is_some()
@@ -389,8 +389,12 @@ impl MemoryIndexes {
     }
 
     fn update_suspects(&mut self, old: Option<&Run>, new: Option<&Run>) {
-        let before = old.map(|run| run.suspects.as_slice()).unwrap_or_default();
-        let after = new.map(|run| run.suspects.as_slice()).unwrap_or_default();
+        let before = old
+            .map(|run| run.worker_failures.suspects.as_slice())
+            .unwrap_or_default();
+        let after = new
+            .map(|run| run.worker_failures.suspects.as_slice())
+            .unwrap_or_default();
         if before == after {
             return;
         }
@@ -416,9 +420,10 @@ impl MemoryIndexes {
 
 /// Other drivers learn of the end of their lease from the reply to their next Advance. One that waits for room sends none.
 fn stop_waiting_driver(old: &Run, new: Option<&Run>) -> Option<Effect> {
-    let drive = old.drive?;
-    let is_taken_away =
-        new.is_none_or(|new| new.drive.is_none() && new.last_advance == old.last_advance);
+    let drive = old.driver.lease?;
+    let is_taken_away = new.is_none_or(|new| {
+        new.driver.lease.is_none() && new.driver.last_advance == old.driver.last_advance
+    });
     (is_taken_away && old.driver_waits_for_grant()).then(|| Effect::Stop {
         work: Work::Run(old.id.clone()),
         session: drive.session,
@@ -432,7 +437,7 @@ fn retried_letters(run: &Run) -> usize {
         .entity
         .as_ref()
         .is_some_and(|entity| entity.retries.is_some());
-    if !has_retries || (run.drive.is_none() && run.ready_since.is_none()) {
+    if !has_retries || (run.driver.lease.is_none() && run.driver.ready_since.is_none()) {
         return 0;
     }
     let open = run.open_requests.list.iter();

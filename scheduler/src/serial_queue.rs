@@ -23,7 +23,7 @@ pub fn join<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run) -> Result
     let ticket = context.next_ticket();
     run.serial_place = Some(SerialPlace { ticket, is_first });
     if !is_first {
-        run.ready_since = None;
+        run.driver.stop_waiting();
     }
     Ok(())
 }

@@ -272,7 +272,7 @@ fn new_run<R: Rows>(
     let version = VersionRow::pending(handler, troubled.queue);
     let mut run = Run::new(unused_id(context, troubled)?, Generation(1), &version, now);
     run.order.handles_trouble = true;
-    run.protocol = large_payload::PROTOCOL;
+    run.journal.require(large_payload::PROTOCOL);
     run.set_attribute(
         &Name::from_stored("workflow"),
         &Attribute::Text(workflow.as_str().into()),

@@ -75,7 +75,7 @@ impl AnyRun {
     /// The first row of the journal that a replay needs. Earlier rows only have data for undos.
     pub fn first_row(&self) -> Seq {
         match self {
-            Self::Live(run) => run.folded.first_row,
+            Self::Live(run) => run.journal.folded.first_row,
             Self::Final(_) => Seq(0),
         }
     }
@@ -260,7 +260,7 @@ pub fn published<R: ReadRows + ?Sized>(
 /// The names of the signals that a run has not read, at most `UNREAD_SIGNALS_SHOWN_MAX`.
 pub fn unread_signals<R: ReadRows + ?Sized>(rows: &R, run: &Run) -> Result<Vec<Name>, Fault> {
     let mut names: Vec<Name> = Vec::new();
-    if run.buffered.0 == 0 {
+    if run.signals.buffered == 0 {
         return Ok(names);
     }
     while names.len() < UNREAD_SIGNALS_SHOWN_MAX {

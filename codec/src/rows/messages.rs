@@ -16,11 +16,13 @@ use holdfast_scheduler::{
         limit_waiter::Arrival,
         map::Map,
         run::{
-            Answer, BufferedSignal, CachedWorkflow, Call, CallNumbers, DriverLease,
-            EarlierGeneration, FailedStep, Failures, FinishedRun, FoldedJournal, KeptOperations,
-            KeySource, LastAdvance, LastFold, LostEntries, Mode, NumberedCall, NumberedSignal,
-            OpenKind, OpenOperation, OpenOperations, PartitionRow, Question, Ramp, RestartData,
-            ResumeState, Run, Session, SignalNumbers, UnansweredStep, VersionRow, Workflow,
+            Answer, BufferedSignal, CachedWorkflow, Call, CallNumbers, ChildrenFields,
+            DriverFields, DriverLease, EarlierGeneration, FailedStep, Failures, FinishedRun,
+            FoldedJournal, InheritedFields, JournalFields, KeptOperations, KeySource, LastAdvance,
+            LastFold, LostEntries, Mode, NumberedCall, NumberedSignal, OpenKind, OpenOperation,
+            OpenOperations, PartitionRow, Question, Ramp, RecentFields, RestartData, ResumeState,
+            Run, Session, SignalCountsFields, SignalNumbers, StepFailuresFields, TimeLimitFields,
+            UnansweredStep, VersionRow, WorkerFailuresFields, Workflow,
         },
         run_order::SerialPlace,
         step::{
@@ -36,7 +38,7 @@ use crate::{
     schedules::{timing, write_first_time, write_timing},
 };
 
-message! {
+message_with_parts! {
     Run {
         1 => id,
         2 => generation,
@@ -59,10 +61,11 @@ message! {
         19 => suspects,
         20 => panics,
         21 => requests,
-        (22, 23) => buffered,
+        22 => buffered,
+        23 => buffered_bytes,
         24 => answers,
         25 => attributes,
-        26 => parent,
+        26 => parent_span,
         27 => protocol,
         28 => value_digest,
         29 => timeout,
@@ -93,6 +96,38 @@ message! {
         150 => merged_starts,
         151 => open_input,
     }
+    own {
+        id, generation, workflow, version, queue, digest, started, mode, open, undos, attributes,
+        parent_span, value_digest, parent_run, maps, order, serial_place, warnings, open_requests,
+        entity, merged_starts, open_input,
+    }
+    parts {
+        time_limit: TimeLimitFields { due, timeout, stop_due },
+        driver: DriverFields { ready_since, lease: drive, newest_fence, last_advance, cached },
+        journal: JournalFields {
+            next_operation,
+            next_seq,
+            protocol,
+            folded,
+            bytes: journal_bytes,
+            last_delivery,
+            withdraws_dropped,
+        },
+        worker_failures: WorkerFailuresFields { suspects, panics, refused_by, diverged_at },
+        recent: RecentFields { changes: requests, answers, reports },
+        signals: SignalCountsFields { buffered, buffered_bytes, lasting: lasting_signals },
+        inherited: InheritedFields { kept, unanswered },
+        children: ChildrenFields {
+            open: open_children,
+            to_end: children_to_end,
+            withdrawn: withdrawn_children,
+            has_undoable: has_undoable_children,
+        },
+        step_failures: StepFailuresFields { steps: failed_steps, rows: failure_rows },
+    }
+}
+
+message! {
     FinishedRun {
         1 => id,
         2 => generation,
@@ -107,7 +142,7 @@ message! {
         11 => forgotten,
         12 => answers,
         13 => attributes,
-        14 => parent,
+        14 => parent_span,
         15 => value_digest,
         16 => timeout,
         36 => restart,

@@ -141,7 +141,7 @@ pub fn requested_run<R: ReadRows + ?Sized>(
 }
 
 fn live_run<R: ReadRows + ?Sized>(rows: &R, run: &Run) -> Result<v1::RunDescription, Fault> {
-    let session = match run.drive {
+    let session = match run.driver.lease {
         Some(drive) => rows.session(drive.session)?,
         None => None,
     };
@@ -174,16 +174,16 @@ fn live_run<R: ReadRows + ?Sized>(rows: &R, run: &Run) -> Result<v1::RunDescript
         open: views::open_operations(run).iter().map(open_step).collect(),
         undos: undos(run),
         worker: worker.unwrap_or_default(),
-        driver_fence: run.drive.map_or(0, |drive| drive.fence.number()),
-        journal_rows: run.next_seq.0,
-        has_failed_attempts: run.failure_rows > 0,
-        crashes: u32::try_from(run.suspects.len()).unwrap_or(u32::MAX),
-        signals_buffered: run.buffered.0,
+        driver_fence: run.driver.lease.map_or(0, |drive| drive.fence.number()),
+        journal_rows: run.journal.next_seq.0,
+        has_failed_attempts: run.step_failures.rows > 0,
+        crashes: u32::try_from(run.worker_failures.suspects.len()).unwrap_or(u32::MAX),
+        signals_buffered: run.signals.buffered,
         unread_signals: unread_signals.iter().map(Name::to_string).collect(),
         open_requests: wire::run_requests::open_requests(run),
-        answers: run.answers.iter().map(answer).collect(),
+        answers: run.recent.answers.iter().map(answer).collect(),
         warnings: run.warnings.iter().map(warning).collect(),
-        timeout_ms: run.timeout.unwrap_or_default().0,
+        timeout_ms: run.time_limit.timeout.unwrap_or_default().0,
         ..v1::RunDescription::default()
     };
     add_targets(rows, run, &mut description)?;

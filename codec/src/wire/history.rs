@@ -139,7 +139,7 @@ impl JournalPart {
             return Ok(reply);
         };
         let end = match run {
-            AnyRun::Live(run) => run.next_seq,
+            AnyRun::Live(run) => run.journal.next_seq,
             AnyRun::Final(run) => run.journal_rows,
         };
         let found = rows_before(rows, id, run, before.min(end), self.size + 1)?;
@@ -180,6 +180,7 @@ fn rows_before<R: ReadRows + ?Sized>(
 
 #[cfg(test)]
 mod tests {
+    use holdfast_scheduler::values::run::RunPart;
     use std::sync::Arc;
 
     use holdfast_scheduler::{
@@ -196,7 +197,7 @@ mod tests {
         let (id, name) = (RunId::from_stored("r"), Name::from_stored("w"));
         let version = VersionRow::pending(&name, &name);
         let mut run = Run::new(id.clone(), Generation(1), &version, Timestamp(0));
-        run.next_seq = Seq(9_001);
+        run.journal.forge(|journal| journal.next_seq = Seq(9_001));
         let mut rows = MemRows::default();
         for seq in [3, 4, 700, 8_999, 9_000].map(Seq) {
             let row = JournalRow {

@@ -60,7 +60,7 @@ fn has_ended_drive(last: Option<&LastAdvance>, fence: Fence) -> bool {
 
 /// The first row of the journal that the driver of a run needs. Without `held` it needs all of them.
 fn first_row(run: &Run, held: Option<&HeldLeases>) -> Seq {
-    match run.drive {
+    match run.driver.lease {
         Some(drive) if held.is_some_and(|held| held.may_remember(run)) => drive.shown_from,
         Some(_) | None => Seq(0),
     }
@@ -69,7 +69,7 @@ fn first_row(run: &Run, held: Option<&HeldLeases>) -> Seq {
 /// Whether a `Drive` for this run needs only rows that were most likely written a moment ago: those of a
 /// new run, or the few that have woken a run whose function the worker has in memory.
 pub fn is_recent_drive(run: &Run, held: Option<&HeldLeases>) -> bool {
-    if let Some((entity, drive)) = run.entity.as_ref().zip(run.drive)
+    if let Some((entity, drive)) = run.entity.as_ref().zip(run.driver.lease)
         && run.is_between_requests()
     {
         return entity.state.parts <= SINGLE_READS_MAX
@@ -77,8 +77,8 @@ pub fn is_recent_drive(run: &Run, held: Option<&HeldLeases>) -> bool {
     }
     let first = first_row(run, held);
     let is_continued = first > Seq(0);
-    let rows = run.next_seq.0.saturating_sub(first.0);
-    run.next_seq == Seq(0) || (is_continued && rows <= SINGLE_READS_MAX)
+    let rows = run.journal.next_seq.0.saturating_sub(first.0);
+    run.journal.next_seq == Seq(0) || (is_continued && rows <= SINGLE_READS_MAX)
 }
 
 /// The number on the wire of the journal entry that this work belongs to. It is 0 for a drive,
@@ -212,7 +212,11 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
             ),
             Seq(_) => (Bytes::new(), None),
         };
-        let last_advance = run.last_advance.as_ref().filter(|last| last.fence == fence);
+        let last_advance = run
+            .driver
+            .last_advance
+            .as_ref()
+            .filter(|last| last.fence == fence);
         let first = v1::Drive {
             run: id.to_string(),
             fence: fence.number(),
@@ -224,14 +228,14 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
             first_seq: first_seq.0,
             grants: self.local_grants(&run, session),
             advance: last_advance.map_or(0, |last| last.number.0),
-            delivery: run.drive.map_or(0, |drive| drive.delivery.0),
+            delivery: run.driver.lease.map_or(0, |drive| drive.delivery.0),
             now_unix_ms: self.now.0,
             started_unix_ms: run.started.0,
-            traceparent: wire::traceparent(run.parent),
-            withdraws_dropped: run.withdraws_dropped,
+            traceparent: wire::traceparent(run.parent_span),
+            withdraws_dropped: run.journal.withdraws_dropped,
             schedule_zone: self.schedule_zone(id)?,
-            guards_state: run.folded.guards_state,
-            outcomes_accepted_below: run.folded.outcomes_accepted_below.0,
+            guards_state: run.journal.folded.guards_state,
+            outcomes_accepted_below: run.journal.folded.outcomes_accepted_below.0,
             ..v1::Drive::default()
         };
         let rows = self.journal(&run, first_seq)?;
@@ -265,7 +269,7 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
             now_unix_ms: self.now.0,
             started_unix_ms: run.started.0,
             outcomes_accepted_below: if version == run.version {
-                run.folded.outcomes_accepted_below.0
+                run.journal.folded.outcomes_accepted_below.0
             } else {
                 0
             },
@@ -312,7 +316,7 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
         let Some(run) = self.rows.run(id)? else {
             return Ok(None);
         };
-        let drive = run.drive.filter(|drive| drive.fence == fence);
+        let drive = run.driver.lease.filter(|drive| drive.fence == fence);
         Ok(drive.map(|drive| (run, drive.session)))
     }
 
@@ -331,8 +335,8 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
     fn stored_journal(&self, run: &Run, first: Seq) -> Result<Vec<JournalRow>, Fault> {
         let mut rows = Vec::new();
         let first = first.max(run.first_replayed_row());
-        if run.next_seq.0.saturating_sub(first.0) <= SINGLE_READS_MAX {
-            for seq in (first.0..run.next_seq.0).map(Seq) {
+        if run.journal.next_seq.0.saturating_sub(first.0) <= SINGLE_READS_MAX {
+            for seq in (first.0..run.journal.next_seq.0).map(Seq) {
                 let row = self.rows.journal_row(&run.id, run.generation, seq)?;
                 rows.extend(row.map(Arc::unwrap_or_clone));
             }
@@ -454,7 +458,7 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
         };
         // A driver that has ended its lease itself sends its last Advance again, and gets the reply.
         let is_known = match self.rows.run(id)? {
-            Some(run) => has_ended_drive(run.last_advance.as_ref(), fence),
+            Some(run) => has_ended_drive(run.driver.last_advance.as_ref(), fence),
             None => {
                 let finished = self.rows.finished(id)?;
                 finished.is_some_and(|run| has_ended_drive(run.last_advance.as_ref(), fence))
@@ -474,7 +478,10 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
         let Some((run, session)) = self.driven_run(id, fence)? else {
             return Ok(Vec::new());
         };
-        let from = run.drive.map_or(run.next_seq, |drive| drive.unseen_from);
+        let from = run
+            .driver
+            .lease
+            .map_or(run.journal.next_seq, |drive| drive.unseen_from);
         let mut rows = self.journal(&run, from)?;
         rows.retain(|row| row.delivery.is_some_and(|number| number > last_seen));
         Ok(self.news_parts(&run, fence, &rows, self.local_grants(&run, session)))

@@ -157,14 +157,12 @@ fn value_in<R: ReadRows + ?Sized>(
     };
     Ok(match (key, row) {
         (_, Row::Run(run))
-            if run.workflow == *workflow && run.entity.is_none() && run.next_operation.0 == 0 =>
+            if run.workflow == *workflow
+                && run.entity.is_none()
+                && run.journal.next_operation.0 == 0 =>
         {
-            value(
-                "run_input",
-                run.id.as_str(),
-                Role::Input,
-                &open_input::current(rows, run)?,
-            )
+            let input = open_input::current(rows, run)?;
+            value("run_input", run.id.as_str(), Role::Input, &input)
         }
         (Key::Signal(id, name, _), Row::Signal(signal)) if own_run(id)?.is_some() => value(
             "signal",

@@ -9,7 +9,7 @@ use holdfast_scheduler::{
     rows::{Key, NewestFirst, RetentionClass, Row},
     values::{
         child::{ChildrenToEnd, ParentRun},
-        run::{FinishedRun, Mode, Run},
+        run::{Children, ChildrenFields, FinishedRun, Mode, Run, RunPart},
     },
 };
 
@@ -72,9 +72,12 @@ pub fn rows() -> Vec<(Key, Row)> {
     let ending = |after| Run {
         id: child(),
         parent_run: Some(link(false)),
-        open_children: 300,
-        withdrawn_children: 2,
-        children_to_end: Some(ChildrenToEnd { since: AT, after }),
+        children: Children::from_stored(ChildrenFields {
+            open: 300,
+            withdrawn: 2,
+            to_end: Some(ChildrenToEnd { since: AT, after }),
+            ..ChildrenFields::default()
+        }),
         ..bare_run(Mode::Live)
     };
     let after = Some((AT, RunId::new("order-1~charge~ship").unwrap()));
@@ -115,7 +118,10 @@ pub fn undoable_rows() -> Vec<(Key, Row)> {
     let child_run = Run {
         id: child(),
         parent_run: Some(link.clone()),
-        has_undoable_children: true,
+        children: Children::from_stored(ChildrenFields {
+            has_undoable: true,
+            ..ChildrenFields::default()
+        }),
         ..bare_run(Mode::Live)
     };
     let ended = FinishedRun {

@@ -14,8 +14,8 @@ use holdfast_scheduler::{
     values::{
         map::Map,
         run::{
-            FinishedRun, FoldedJournal, KeptOperations, KeySource, LastFold, Mode, Ramp,
-            RestartData, Run, UnansweredStep, Workflow,
+            FinishedRun, FoldedJournal, Inherited, InheritedFields, KeptOperations, KeySource,
+            LastFold, Mode, Ramp, RestartData, Run, RunPart, UnansweredStep, Workflow,
         },
     },
 };
@@ -89,7 +89,10 @@ pub fn rows() -> Vec<(Key, Row)> {
         vec![below(2, 1), below(5, 3)]
     };
     let restarted = Run {
-        kept: kept(),
+        inherited: Inherited::from_stored(InheritedFields {
+            kept: kept(),
+            ..InheritedFields::default()
+        }),
         ..bare_run(Mode::Live)
     };
     let ended = FinishedRun {
@@ -133,10 +136,12 @@ pub fn rows_restarted_from_a_failure() -> [(Key, Row); 2] {
         again,
     };
     let mut open = full_run();
-    open.unanswered = vec![unanswered(Some(OperationNo(7))), unanswered(None)];
-    if let Some(last) = &mut open.last_advance {
+    let steps = vec![unanswered(Some(OperationNo(7))), unanswered(None)];
+    open.inherited = Inherited::new(Vec::new(), steps);
+    open.driver.forge(|driver| {
+        let last = driver.last_advance.as_mut().unwrap();
         last.reply.grants[0].key_source = Some(source);
-    }
+    });
     let map = Map {
         begun: 9,
         again: vec![0, 4],

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use holdfast_scheduler::{
     ids::Digest,
     rows::{Key, NewestFirst, Row, StatusClass},
-    values::run::{FailedStep, FinishedRun, Run},
+    values::run::{FailedStep, FinishedRun, Run, RunPart},
 };
 
 use super::{
@@ -19,10 +19,9 @@ pub fn rows() -> Vec<(Key, Row)> {
         code: Digest(7),
         since: AT,
     };
-    let mut live = Run {
-        failed_steps: vec![failed.clone()],
-        ..full_run()
-    };
+    let mut live = full_run();
+    live.step_failures
+        .forge(|failures| failures.steps = vec![failed.clone()]);
     live.mark_failing(AT);
     let ended = FinishedRun {
         failed_step: Some(failed),

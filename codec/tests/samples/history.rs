@@ -8,7 +8,7 @@ use holdfast_scheduler::{
     time::Millis,
     values::{
         failed_attempt::{AttemptKind, FailedAttempt},
-        run::{EarlierGeneration, FinishedRun},
+        run::{EarlierGeneration, FinishedRun, RunPart},
     },
 };
 
@@ -19,7 +19,7 @@ use super::{
 
 pub fn rows() -> Vec<(Key, Row)> {
     let mut live = full_run();
-    live.failure_rows = 1_300;
+    live.step_failures.forge(|failures| failures.rows = 1_300);
     live.step_mut(OperationNo(1)).unwrap().attempts.failure_rows = vec![1_299, 0];
     let earlier = EarlierGeneration {
         run: Arc::new(FinishedRun {

@@ -10,7 +10,7 @@ use holdfast_scheduler::{
     time::Millis,
     values::{
         map::Map,
-        run::{FoldedJournal, Mode, Run},
+        run::{FoldedJournal, Journal, JournalFields, Mode, Run, RunPart},
     },
 };
 
@@ -107,11 +107,14 @@ pub fn rows() -> Vec<(Key, Row)> {
         ..bare_run(Mode::Live)
     };
     let folded = Run {
-        folded: FoldedJournal {
-            first_row: Seq(900),
-            kept_rows: vec![Seq(0), Seq(17)],
-            ..FoldedJournal::default()
-        },
+        journal: Journal::from_stored(JournalFields {
+            folded: FoldedJournal {
+                first_row: Seq(900),
+                kept_rows: vec![Seq(0), Seq(17)],
+                ..FoldedJournal::default()
+            },
+            ..JournalFields::default()
+        }),
         ..bare_run(Mode::Live)
     };
     let opened = JournalRow {

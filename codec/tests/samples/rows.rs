@@ -13,9 +13,11 @@ use holdfast_scheduler::{
         attribute::Attributes,
         limit::{Limit, Scope},
         run::{
-            Answer, BufferedSignal, Call, CallNumbers, FinishedRun, FoldedJournal, LastAdvance,
-            LostEntries, Mode, NumberedCall, OpenKind, OpenOperation, OpenOperations, PartitionRow,
-            Question, Run, Session, VersionRow, Workflow,
+            Answer, BufferedSignal, Call, CallNumbers, Driver, DriverFields, FinishedRun,
+            FoldedJournal, Journal, JournalFields, LastAdvance, LostEntries, Mode, NumberedCall,
+            OpenKind, OpenOperation, OpenOperations, PartitionRow, Question, Recent, RecentFields,
+            Run, RunPart, Session, TimeLimit, TimeLimitFields, VersionRow, WorkerFailures,
+            WorkerFailuresFields, Workflow,
         },
         step::{LostLease, Phase},
     },
@@ -256,7 +258,10 @@ fn row_with_a_lost_lease() -> (Key, Row) {
 
 fn row_with_refusals() -> (Key, Row) {
     let run = Run {
-        refused_by: vec![SessionId(7), SessionId(0)],
+        worker_failures: WorkerFailures::from_stored(WorkerFailuresFields {
+            refused_by: vec![SessionId(7), SessionId(0)],
+            ..WorkerFailuresFields::default()
+        }),
         ..bare_run(Mode::Live)
     };
     (Key::Run(run.id.clone()), Row::Run(Arc::new(run)))
@@ -264,7 +269,10 @@ fn row_with_refusals() -> (Key, Row) {
 
 fn row_that_withdraws_what_is_dropped() -> (Key, Row) {
     let run = Run {
-        withdraws_dropped: true,
+        journal: Journal::from_stored(JournalFields {
+            withdraws_dropped: true,
+            ..JournalFields::default()
+        }),
         ..bare_run(Mode::Live)
     };
     (Key::Run(run.id.clone()), Row::Run(Arc::new(run)))
@@ -289,7 +297,10 @@ fn rows_after_a_jump_of_the_clock() -> [(Key, Row); 2] {
 
 fn row_after_a_delivery() -> (Key, Row) {
     let live = Run {
-        last_delivery: DeliveryNo(3),
+        journal: Journal::from_stored(JournalFields {
+            last_delivery: DeliveryNo(3),
+            ..JournalFields::default()
+        }),
         ..bare_run(Mode::Live)
     };
     (Key::Run(run()), Row::Run(Arc::new(live)))
@@ -421,7 +432,10 @@ fn rows_with_attributes() -> Vec<(Key, Row)> {
 fn rows_with_a_newer_protocol() -> [(Key, Row); 2] {
     let protocol = Protocol(2);
     let run_row = Run {
-        protocol,
+        journal: Journal::from_stored(JournalFields {
+            protocol,
+            ..JournalFields::default()
+        }),
         ..bare_run(Mode::Live)
     };
     let worker = Session {
@@ -438,7 +452,10 @@ fn rows_with_a_newer_protocol() -> [(Key, Row); 2] {
 fn rows_with_reports() -> [(Key, Row); 2] {
     let reports = vec![fence(9), fence(5 << 40)];
     let live = Run {
-        reports: reports.clone(),
+        recent: Recent::from_stored(RecentFields {
+            reports: reports.clone(),
+            ..RecentFields::default()
+        }),
         ..bare_run(Mode::Live)
     };
     let done = FinishedRun {
@@ -454,12 +471,15 @@ fn rows_with_reports() -> [(Key, Row); 2] {
 /// Returns a run that folds without awaiting anything, and whose journal has a size.
 fn row_with_idle_folds() -> (Key, Row) {
     let live = Run {
-        journal_bytes: 70_000,
-        folded: FoldedJournal {
-            first_row: Seq(900),
-            idle_folds: 7,
-            ..FoldedJournal::default()
-        },
+        journal: Journal::from_stored(JournalFields {
+            bytes: 70_000,
+            folded: FoldedJournal {
+                first_row: Seq(900),
+                idle_folds: 7,
+                ..FoldedJournal::default()
+            },
+            ..JournalFields::default()
+        }),
         ..bare_run(Mode::Live)
     };
     (Key::Run(run()), Row::Run(Arc::new(live)))
@@ -468,11 +488,14 @@ fn row_with_idle_folds() -> (Key, Row) {
 /// Returns a run that was paused for the size of its journal, and resumed.
 fn row_with_a_large_journal() -> (Key, Row) {
     let live = Run {
-        folded: FoldedJournal {
-            rows_at_pause: 50_000,
-            bytes_at_pause: 70_000,
-            ..FoldedJournal::default()
-        },
+        journal: Journal::from_stored(JournalFields {
+            folded: FoldedJournal {
+                rows_at_pause: 50_000,
+                bytes_at_pause: 70_000,
+                ..FoldedJournal::default()
+            },
+            ..JournalFields::default()
+        }),
         ..bare_run(Mode::Live)
     };
     (Key::Run(run()), Row::Run(Arc::new(live)))
@@ -481,7 +504,10 @@ fn row_with_a_large_journal() -> (Key, Row) {
 fn rows_with_a_time_limit() -> [(Key, Row); 2] {
     let timeout = Some(Millis(3_600_000));
     let live = Run {
-        timeout,
+        time_limit: TimeLimit::from_stored(TimeLimitFields {
+            timeout,
+            ..TimeLimitFields::default()
+        }),
         ..bare_run(Mode::Live)
     };
     let done = FinishedRun {
@@ -506,7 +532,10 @@ fn row_without_deliveries() -> (Key, Row) {
         ..last
     });
     let live = Run {
-        last_advance,
+        driver: Driver::from_stored(DriverFields {
+            last_advance,
+            ..DriverFields::default()
+        }),
         ..bare_run(Mode::Live)
     };
     (Key::Run(run()), Row::Run(Arc::new(live)))
@@ -514,11 +543,11 @@ fn row_without_deliveries() -> (Key, Row) {
 
 fn rows_with_a_parent_span() -> [(Key, Row); 2] {
     let live = Run {
-        parent: Some(parent()),
+        parent_span: Some(parent()),
         ..bare_run(Mode::Live)
     };
     let done = FinishedRun {
-        parent: Some(parent()),
+        parent_span: Some(parent()),
         ..finished().remove(0)
     };
     [
@@ -552,7 +581,10 @@ fn questions() -> Vec<(Key, Row)> {
     };
     let asking = Run {
         open: OpenOperations::from_iter([(OperationNo(3), open)]),
-        answers: vec![answer.clone()],
+        recent: Recent::from_stored(RecentFields {
+            answers: vec![answer.clone()],
+            ..RecentFields::default()
+        }),
         ..bare_run(Mode::Live)
     };
     let answered = FinishedRun {

@@ -6,7 +6,7 @@ use holdfast_scheduler::{
     entry::{ClientCommand, Command, SaveValue},
     ids::OperationNo,
     rows::{Key, Row},
-    values::step::SavedValue,
+    values::{run::RunPart, step::SavedValue},
 };
 
 use super::{bytes, fence, run, runs::full_run};
@@ -33,8 +33,9 @@ pub fn row() -> (Key, Row) {
         });
     }
     saving.undos[0].saved_by_step = Some(value());
-    if let Some(last) = &mut saving.last_advance {
+    saving.driver.forge(|driver| {
+        let last = driver.last_advance.as_mut().unwrap();
         last.reply.grants[0].saved = Some(value());
-    }
+    });
     (Key::Run(run()), Row::Run(Arc::new(saving)))
 }

@@ -9,7 +9,10 @@ use holdfast_scheduler::{
     rows::{Key, Row},
     time::Timestamp,
     values::{
-        run::{Mode, NumberedSignal, Run, SignalNumbers},
+        run::{
+            Mode, NumberedSignal, Run, RunPart, SignalCounts, SignalCountsFields, SignalNumbers,
+            TimeLimit, TimeLimitFields, WorkerFailures, WorkerFailuresFields,
+        },
         stopping_attempt::StoppingAttempt,
     },
 };
@@ -28,8 +31,14 @@ pub fn command() -> Command {
 
 pub fn rows() -> Vec<(Key, Row)> {
     let live = Run {
-        diverged_at: Some(Seq(0)),
-        lasting_signals: 10_000,
+        worker_failures: WorkerFailures::from_stored(WorkerFailuresFields {
+            diverged_at: Some(Seq(0)),
+            ..WorkerFailuresFields::default()
+        }),
+        signals: SignalCounts::from_stored(SignalCountsFields {
+            lasting: 10_000,
+            ..SignalCountsFields::default()
+        }),
         ..bare_run(Mode::Live)
     };
     let (generation, identity) = (Generation(2), RequestId::from_stored("go s1"));
@@ -62,7 +71,10 @@ pub fn rows() -> Vec<(Key, Row)> {
 /// A run that waits for its steps to stop, and a signal that comes from the buffer.
 pub fn slow_stop_and_buffered_signal() -> [(Key, Row); 2] {
     let ending = Run {
-        stop_due: Some(Timestamp(9_000)),
+        time_limit: TimeLimit::from_stored(TimeLimitFields {
+            stop_due: Some(Timestamp(9_000)),
+            ..TimeLimitFields::default()
+        }),
         ..bare_run(Mode::Live)
     };
     let row = JournalRow {

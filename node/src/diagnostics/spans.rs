@@ -116,7 +116,9 @@ fn ended_run<R: ReadRows + ?Sized>(
     };
     let origin = TraceOrigin {
         generation: generation.0,
-        parent: run.parent.map(|parent| SpanContext::from_bytes(parent.0)),
+        parent: run
+            .parent_span
+            .map(|parent| SpanContext::from_bytes(parent.0)),
         is_in_handler: false,
     };
     let span = RunSpan {

@@ -271,6 +271,7 @@ fn make_each<R: ReadRows + ?Sized>(
 #[cfg(test)]
 mod tests {
     use holdfast_proto::v1;
+    use holdfast_scheduler::values::run::RunPart;
     use holdfast_scheduler::{
         entry::Work,
         ids::{DeliveryNo, Generation, Name, OperationNo, Seq, Version},
@@ -315,7 +316,7 @@ mod tests {
             entity: None,
         };
         let mut run = Run::new(id.clone(), Generation(1), &version, Timestamp(0));
-        run.drive = Some(DriverLease {
+        let lease = DriverLease {
             session,
             fence,
             since: Timestamp(0),
@@ -323,7 +324,8 @@ mod tests {
             seen: DeliveryNo(0),
             unseen_from: Seq(0),
             shown_from: Seq(0),
-        });
+        };
+        run.driver.forge(|driver| driver.lease = Some(lease));
         run
     }
 

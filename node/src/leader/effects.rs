@@ -108,7 +108,7 @@ impl LeaderTask {
             };
             let id = run.id.to_string();
             let (notice, workers_max) = match &run.mode {
-                Mode::Quarantined { evidence, .. } if !run.suspects.is_empty() => {
+                Mode::Quarantined { evidence, .. } if !run.worker_failures.suspects.is_empty() => {
                     let reason = evidence.clone();
                     (
                         Message::Quarantined(v1::Quarantined { run: id, reason }),

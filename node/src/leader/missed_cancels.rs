@@ -22,7 +22,10 @@ const WAITING_MAX: usize = 100;
 impl LeaderTask {
     pub(super) fn note_missed_cancel(&mut self, run: &Arc<Run>) {
         let streams = &self.partition.streams;
-        let cached = run.cached.and_then(|cached| streams.of(cached.session));
+        let cached = run
+            .driver
+            .cached
+            .and_then(|cached| streams.of(cached.session));
         // A worker that has the function in memory continues it when the cancellation arrives.
         let is_in_memory = cached.is_some_and(|stream| stream.worker().leases.may_remember(run));
         if self.core.epoch().is_some() && !is_in_memory && self.missed_cancels.len() < WAITING_MAX {
@@ -60,7 +63,7 @@ fn replay(
             && session.workflows.contains(&version)
             && partition.streams.of(session.id).is_some()
     });
-    let (Some(worker), Some(last)) = (worker, &run.last_advance) else {
+    let (Some(worker), Some(last)) = (worker, &run.driver.last_advance) else {
         return Ok(None);
     };
     let parts = partition.offers(rows).replay(run, run.version)?;

@@ -46,7 +46,7 @@ impl Totals {
         let open = run.open.values();
         let timers = open.filter(|open| matches!(open.kind, OpenKind::Timer { .. }));
         self.timers += timers.count() as u64;
-        self.signals += u64::from(run.buffered.0);
+        self.signals += u64::from(run.signals.buffered);
     }
 }
 

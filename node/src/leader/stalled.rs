@@ -89,7 +89,10 @@ pub(super) fn check(run: &Run, now: Timestamp) -> Option<StalledRun> {
         }
         Mode::Live | Mode::Undoing { .. } => {}
     }
-    let ready = run.ready_since.filter(|_| run.drive.is_none());
+    let ready = run
+        .driver
+        .ready_since
+        .filter(|_| run.driver.lease.is_none());
     let ready = ready.map(|since| (now.since(since), None));
     let late = attempts(run).filter_map(|(step, attempts)| {
         let duration = steps::time_without_progress(attempts, now)?;

@@ -48,7 +48,7 @@ use crate::{
     rows::{Fault, Key, Row, Rows, TypedRows},
     time::Timestamp,
     values::{
-        run::{CachedWorkflow, DriverLease, LastAdvance, Run},
+        run::{DriverLease, LastAdvance, Run},
         step::truncated,
         warning::add_warnings,
     },
@@ -65,14 +65,18 @@ pub fn apply<R: Rows>(
         return reply_of_ended_run(context, advance);
     };
     let stale = || Ok(Reply::from(Rejected::StaleFence(advance.fence)));
-    if run.newest_fence != Some(advance.fence) {
+    if run.driver.newest_fence != Some(advance.fence) {
         return stale(); // another driver got the run, so not even a repeat gets its reply
     }
-    let last = run.last_advance.as_ref();
+    let last = run.driver.last_advance.as_ref();
     if let Some(reply) = repeat_reply(context, advance, run.generation, last, Some(&run))? {
         return Ok(reply);
     }
-    let Some(drive) = run.drive.filter(|drive| drive.fence == advance.fence) else {
+    let Some(drive) = run
+        .driver
+        .lease
+        .filter(|drive| drive.fence == advance.fence)
+    else {
         if run.is_ending() && has_late_warnings(context, advance, last) {
             let mut run = Arc::unwrap_or_clone(run);
             run.add_warnings(&advance.warnings);
@@ -88,7 +92,8 @@ pub fn apply<R: Rows>(
     let mut row = run;
     let run = Arc::make_mut(&mut row); // a run is too large to be moved several times
     let reply = advance_run(context, run, advance)?;
-    run.last_advance = Some(remember(advance, &reply, context.level));
+    run.driver
+        .remember(remember(advance, &reply, context.level));
     let in_flight = run.local_steps_in_flight();
     if was_idle || in_flight == 0 {
         context.emit(Effect::DriveAdvanced {
@@ -163,11 +168,12 @@ fn advance_run<R: Rows>(
     run: &mut Run,
     advance: &Advance,
 ) -> Result<Advanced, Fault> {
-    let has_unseen_deliveries = run.drive.is_some_and(|drive| drive.delivery > advance.seen);
+    let lease = run.driver.lease;
+    let has_unseen_deliveries = lease.is_some_and(|lease| lease.delivery > advance.seen);
     let changes = record_changes(context, run, advance, has_unseen_deliveries)?;
     let deliveries = unseen_deliveries(context, run, advance.seen)?;
     let mut outcome = decide_outcome(context, run, advance, changes, has_unseen_deliveries)?;
-    let grants = match (&outcome, run.drive) {
+    let grants = match (&outcome, run.driver.lease) {
         (AdvanceOutcome::GoesOn | AdvanceOutcome::DeliveriesWait, Some(drive)) => {
             let grants = grant_local_step_leases(context, run, drive.session, advance.free_slots)?;
             room::move_waiting_steps(context, run, &advance.operations);
@@ -196,7 +202,7 @@ fn must_keep_driver<R: Rows>(
     run: &Run,
     advance: &Advance,
 ) -> Result<bool, Fault> {
-    let last = run.last_advance.as_ref();
+    let last = run.driver.last_advance.as_ref();
     let is_first =
         last.is_none_or(|last| last.fence != advance.fence) && advance.results.is_empty();
     if is_first && room::waits_for_room(context, run)? {
@@ -224,7 +230,7 @@ fn record_changes<R: Rows>(
     } else if run.is_ending() && context.level >= levels::WARNINGS_WHILE_ENDING {
         run.add_warnings(&advance.warnings);
     }
-    let row = run.next_seq;
+    let row = run.journal.next_seq;
     write_journal(context, run, advance, &mut changes);
     outcomes::deliver(context, run, &mut changes)?;
     if let Some(state) = &changes.folded {
@@ -297,7 +303,7 @@ fn decide_outcome<R: Rows>(
 /// Whether the run accepts no operations of this driver. An interrupted drive stays interrupted, even if the
 /// run was resumed since. Some of its operations were refused, so the next driver has to replay the journal.
 fn is_interrupted(run: &Run, advance: &Advance) -> bool {
-    let last = run.last_advance.as_ref();
+    let last = run.driver.last_advance.as_ref();
     let was_interrupted = last.is_some_and(|last| {
         last.fence == advance.fence && last.reply.outcome == AdvanceOutcome::Interrupted
     });
@@ -342,7 +348,7 @@ fn write_journal<R: Rows>(
 ) {
     if !changes.outputs.is_empty() || !changes.accepted_operations.is_empty() {
         if context.level >= levels::PROTOCOLS_RECORDED {
-            run.protocol = run.protocol.max(advance.protocol);
+            run.journal.require(advance.protocol);
         }
         let seen = last_seen(run, advance);
         context.append_journal(run, |row| {
@@ -356,8 +362,8 @@ fn write_journal<R: Rows>(
 /// A driver that got no delivery yet has seen all those to earlier drivers, because it has replayed them.
 fn last_seen(run: &Run, advance: &Advance) -> DeliveryNo {
     let is_new = |drive: DriverLease| drive.delivery == DeliveryNo(0);
-    if run.drive.is_some_and(is_new) {
-        run.last_delivery
+    if run.driver.lease.is_some_and(is_new) {
+        run.journal.last_delivery
     } else {
         advance.seen
     }
@@ -393,9 +399,9 @@ fn record_workflow_failure<R: Rows>(
             ));
         }
         WorkflowFailure::Panicked(text) => {
-            run.panics += 1;
-            if run.panics >= PANICS_IN_A_ROW_MAX {
-                let (panics, text) = (run.panics, truncated(text));
+            let panics = run.worker_failures.count_panic();
+            if panics >= PANICS_IN_A_ROW_MAX {
+                let text = truncated(text);
                 run.quarantine(format!("its function panicked {panics} times: {text}"));
             }
         }
@@ -407,12 +413,12 @@ fn record_workflow_failure<R: Rows>(
 /// pauses it again.
 fn pause_if_journal_is_full(run: &mut Run, level: FeatureLevel) {
     let (rows, bytes) = (
-        run.next_seq.0 - run.first_replayed_row().0,
-        run.journal_bytes,
+        run.journal.next_seq.0 - run.first_replayed_row().0,
+        run.journal.bytes,
     );
-    let size = if rows - run.folded.rows_at_pause >= bounds::JOURNAL_ROWS_MAX {
+    let size = if rows - run.journal.folded.rows_at_pause >= bounds::JOURNAL_ROWS_MAX {
         format!("{rows} rows")
-    } else if bytes - run.folded.bytes_at_pause >= bounds::JOURNAL_BYTES_MAX {
+    } else if bytes - run.journal.folded.bytes_at_pause >= bounds::JOURNAL_BYTES_MAX {
         format!("{} MiB", bytes >> 20)
     } else {
         return;
@@ -421,7 +427,7 @@ fn pause_if_journal_is_full(run: &mut Run, level: FeatureLevel) {
         return;
     }
     let advice = if level >= levels::RESUME_EXTENDS_JOURNAL {
-        (run.folded.rows_at_pause, run.folded.bytes_at_pause) = (rows, bytes);
+        run.journal.note_pause_for_size(rows);
         "resume the run to allow as much again, and fold the journal in long loops"
     } else {
         "split the work into several runs"
@@ -431,7 +437,7 @@ fn pause_if_journal_is_full(run: &mut Run, level: FeatureLevel) {
 
 /// Whether the driver has local steps in progress, which only it can report.
 fn executes_steps(run: &Run) -> bool {
-    run.drive.is_some() && run.local_steps_in_flight() > 0
+    run.driver.lease.is_some() && run.local_steps_in_flight() > 0
 }
 
 fn outcome_of_ending_run(run: &Run) -> AdvanceOutcome {
@@ -458,10 +464,7 @@ fn interrupt<R: Rows>(
 
 /// Ends the drive until something wakes the run. The worker keeps the workflow in memory.
 fn suspend(run: &mut Run, now: Timestamp) {
-    run.cached = run.drive.take().map(|drive| CachedWorkflow {
-        session: drive.session,
-        shown_from: run.next_seq,
-    });
+    run.driver.suspend(run.journal.next_seq);
     if run.has_local_work() {
         run.wake(now);
     }

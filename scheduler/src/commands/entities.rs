@@ -19,7 +19,7 @@ use crate::{
         runs::{completed_children, ending::begin_ending, fold_journal::fold_journal},
     },
     entry::StateChange,
-    ids::{DeliveryNo, OperationNo, Seq},
+    ids::Seq,
     levels,
     reply::{End, Rejected},
     rows::{Fault, Rows},
@@ -95,19 +95,20 @@ pub fn end_request<R: Rows>(
     if let Some(number) = run.request_in_progress().map(|request| request.number) {
         commit::refuse(context, run, number, end)?;
     }
-    if std::mem::take(&mut run.has_undoable_children) {
+    if run.children.has_undoable {
+        run.children.set_undoable(false);
         while completed_children::release(context, &run.id)? {}
     }
     run.mode = Mode::Live;
     run.maps.clear();
     run.undos.clear();
-    run.failed_steps.clear();
-    run.children_to_end = None;
-    run.forget_failures_of_workers();
+    run.step_failures.forget_steps();
+    run.children.take_to_end();
+    run.worker_failures.forget_all();
     entity_of(run).is_ending = false;
     entity_of(run).has_used_key = false;
     begin_journal(context, run)?;
-    run.ready_since = None;
+    run.driver.stop_waiting();
     prepare_next(context, run)
 }
 
@@ -118,22 +119,20 @@ fn begin_journal<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run) -> R
         requests_since_cut,
         ..
     } = *entity_of(run);
-    if run.next_seq.0.max(run.next_operation.0) >= NUMBERS_MAX {
-        cut_history(context, run, run.next_seq)?;
-        (run.next_seq, run.next_operation) = (Seq(0), OperationNo(0));
-        run.folded.first_row = Seq(0);
+    if run.journal.next_seq.0.max(run.journal.next_operation.0) >= NUMBERS_MAX {
+        cut_history(context, run, run.journal.next_seq)?;
+        run.journal.renumber();
         entity_of(run).next_cut = Seq(0);
     } else if requests_since_cut >= bounds::HISTORY_REQUESTS_MIN
-        || run.journal_bytes >= bounds::HISTORY_BYTES
-        || run.next_seq.0 - next_cut.0 >= bounds::HISTORY_ROWS
+        || run.journal.bytes >= bounds::HISTORY_BYTES
+        || run.journal.next_seq.0 - next_cut.0 >= bounds::HISTORY_ROWS
     {
         cut_history(context, run, next_cut)?;
     }
-    run.cached = None;
-    run.last_delivery = DeliveryNo(0);
-    (run.folded.rows_at_pause, run.folded.bytes_at_pause) = (0, 0);
-    entity_of(run).first_row = run.next_seq;
-    entity_of(run).first_operation = run.next_operation;
+    run.driver.forget_cached();
+    run.journal.begin_request();
+    entity_of(run).first_row = run.journal.next_seq;
+    entity_of(run).first_operation = run.journal.next_operation;
     Ok(())
 }
 
@@ -143,9 +142,8 @@ fn cut_history<R: Rows>(
     first_kept: Seq,
 ) -> Result<(), Fault> {
     fold_journal(context, run, first_kept)?;
-    run.folded.idle_folds = 0;
-    run.journal_bytes = 0;
-    entity_of(run).next_cut = run.next_seq;
+    run.journal.note_cut();
+    entity_of(run).next_cut = run.journal.next_seq;
     entity_of(run).requests_since_cut = 0;
     Ok(())
 }

@@ -26,7 +26,7 @@ pub(super) fn unread<R: ReadRows + ?Sized>(rows: &R, run: &Run) -> Result<Option
     let names = views::unread_signals(rows, run)?;
     let names: Vec<&str> = names.iter().map(Name::as_str).collect();
     let names = names.join(", ");
-    Ok(match run.buffered.0 {
+    Ok(match run.signals.buffered {
         0 => None,
         1 => Some(format!("1 unread signal: {names}")),
         unread => Some(format!("{unread} unread signals: {names}")),

@@ -36,7 +36,7 @@ pub(super) fn explain_ending<R: ReadRows + ?Sized>(
             None => format!("ending after {after}: waiting for {running} to finish"),
         });
     }
-    if run.open_children > 0 {
+    if run.children.open > 0 {
         let children = describe_children(rows, run)?;
         return Ok(format!("ending after {after}: waiting for {children}"));
     }

@@ -40,7 +40,7 @@ fn next_row<R: ReadRows + ?Sized>(rows: &R, after: Key) -> Result<Option<(Key, R
 /// The current generation of a run that has data, and how many numbers it has used for failed attempts.
 fn current<R: ReadRows + ?Sized>(rows: &R, id: &RunId) -> Result<Option<(Generation, u32)>, Fault> {
     Ok(match views::run(rows, id)? {
-        Some(AnyRun::Live(run)) => Some((run.generation, run.failure_rows)),
+        Some(AnyRun::Live(run)) => Some((run.generation, run.step_failures.rows)),
         Some(AnyRun::Final(run)) if !run.forgotten => Some((run.generation, run.failure_rows)),
         Some(AnyRun::Final(_)) | None => None,
     })

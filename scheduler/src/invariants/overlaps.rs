@@ -58,7 +58,7 @@ fn count_items<R: ReadRows + ?Sized>(rows: &R) -> Result<BTreeMap<RunId, Found>,
 
 fn check_input(run: &Run, input: &OpenInput, found: &Found, violations: &mut Vec<String>) {
     let id = &run.id;
-    if run.newest_fence.is_some() {
+    if run.driver.newest_fence.is_some() {
         violations.push(format!("run {id} has begun, but its input can change"));
     }
     let is_counted = if run.collects_notices() {

@@ -162,7 +162,7 @@ pub fn decide_start(
 
 /// Detached children do not count, because their parent never waits for them.
 fn refuse_for_attached(parent: &Run, spec: &ChildSpec) -> Option<ChildRefusal> {
-    let (id, depth, open) = (&parent.id, parent.depth(), parent.open_children);
+    let (id, depth, open) = (&parent.id, parent.depth(), parent.children.open);
     if spec.detached {
         return None;
     }
@@ -264,6 +264,7 @@ fn with_reason(text: &str, reason: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use crate::values::run::RunPart;
     use std::collections::BTreeMap;
 
     use bytes::Bytes;
@@ -316,10 +317,10 @@ mod tests {
     #[test]
     fn a_run_with_the_maximum_of_open_children_starts_only_detached_ones() {
         let decide = |open_children, detached| {
-            let parent = Run {
-                open_children,
-                ..run("order-1", 1)
-            };
+            let mut parent = run("order-1", 1);
+            parent
+                .children
+                .forge(|children| children.open = open_children);
             decide(&parent, detached, IdUse::Unused)
         };
         let begins = ChildStart::Begins(Generation(1));

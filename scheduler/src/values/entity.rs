@@ -3,7 +3,7 @@
 use crate::{
     bounds,
     entry::EntitySpec,
-    ids::{Name, OperationNo, ParentSpan, Protocol, RunId, Seq, Version},
+    ids::{Name, OperationNo, ParentSpan, RunId, Seq, Version},
     time::{Millis, Timestamp, format_span},
     values::{
         dead_letter::Retries,
@@ -106,7 +106,7 @@ impl Run {
             let entity = self.entity.insert(Box::default());
             entity.idle_since = now;
             entity.take_options(spec);
-            self.protocol = Protocol::ENTITIES;
+            self.journal.become_entity();
         }
     }
 
@@ -122,7 +122,7 @@ impl Run {
         if self.entity.is_some() {
             self.request_in_progress()?.parent
         } else {
-            self.parent
+            self.parent_span
         }
     }
 
@@ -134,7 +134,7 @@ impl Run {
     /// The first row of the journal that a worker needs.
     pub fn first_replayed_row(&self) -> Seq {
         let entity = self.entity.as_ref();
-        entity.map_or(self.folded.first_row, |entity| entity.first_row)
+        entity.map_or(self.journal.folded.first_row, |entity| entity.first_row)
     }
 
     /// The queued requests that the next driver of an entity gets. It stops at the first handler that awaits something, so
@@ -143,7 +143,11 @@ impl Run {
         let count = match &self.entity {
             None => 0,
             // A request that breaks workers must not take those before it into the quarantine.
-            Some(_) if self.panics > 0 || !self.suspects.is_empty() => 1,
+            Some(_)
+                if self.worker_failures.panics > 0 || !self.worker_failures.suspects.is_empty() =>
+            {
+                1
+            }
             Some(entity) => {
                 (4 * entity.last_batch as usize).clamp(OFFERED_MIN, bounds::REQUESTS_PER_COMMIT_MAX)
             }
@@ -162,7 +166,10 @@ impl Run {
     /// When a waiting entity tries a postponed request or dead letters again, or has been idle for too long.
     pub fn entity_due(&self) -> Option<Timestamp> {
         let entity = self.entity.as_ref()?;
-        if self.drive.is_some() || self.ready_since.is_some() || !self.is_between_requests() {
+        if self.driver.lease.is_some()
+            || self.driver.ready_since.is_some()
+            || !self.is_between_requests()
+        {
             return None;
         }
         if entity.is_retrying_letters() {

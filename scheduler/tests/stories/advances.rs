@@ -1,6 +1,6 @@
 //! Which Advances are accepted, and what they and other commands leave behind, even after a panic.
 
-use holdfast_scheduler::{commands::advance::step_input, levels};
+use holdfast_scheduler::{commands::advance::step_input, levels, values::run::RunPart};
 
 use super::{call_memory::record, *};
 
@@ -30,7 +30,7 @@ fn an_advance_from_one_step_to_the_next_writes_no_row_of_an_index() {
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
     story.advance(&mut driver, vec![], vec![charge()]);
-    let seq = story.live_run(&id).next_seq;
+    let seq = story.live_run(&id).journal.next_seq;
     let done = driver.done(0);
     let next = driver.next_advance(vec![done], vec![charge()]);
     let rows = record(&story, ClientCommand::Advance(next));
@@ -155,7 +155,8 @@ fn a_command_that_breaks_a_rule_changes_nothing_and_quarantines_its_run() {
     let before = story.journal(&id);
     // With this row, the next step gets the number of the first one, which is still open.
     let mut run = Arc::unwrap_or_clone(story.live_run(&id));
-    run.next_operation = OperationNo(0);
+    run.journal
+        .forge(|journal| journal.next_operation = OperationNo(0));
     let key = Key::Run(id.clone());
     story.rows.put(key, Row::Run(Arc::new(run)));
     driver.next_operation = 0;
@@ -300,7 +301,7 @@ fn a_repeated_advance_gets_the_deliveries_of_the_first_reply_and_no_later_ones()
             panic!("{first:?}")
         };
         assert_eq!(advanced.deliveries.len(), 2);
-        let last = story.live_run(&id).last_advance.clone().unwrap();
+        let last = story.live_run(&id).driver.last_advance.clone().unwrap();
         let stored = last.reply.deliveries.len();
         assert_eq!(stored, if level == levels::RELEASE_0_1_0 { 2 } else { 0 });
 
@@ -393,7 +394,7 @@ fn the_steps_after_an_output_that_does_not_count_are_refused() {
     let ship = OperationKind::Step(step("ship"));
     let reply = story.advance(&mut driver, vec![done], vec![ship]);
     assert_eq!(outcome(&reply), &AdvanceOutcome::Superseded);
-    assert_eq!(story.live_run(&id).next_operation, OperationNo(1));
+    assert_eq!(story.live_run(&id).journal.next_operation, OperationNo(1));
     assert_eq!(
         story.status(&id),
         Status::Ready,
@@ -486,7 +487,7 @@ fn a_drive_that_a_pause_has_interrupted_opens_no_steps_after_the_run_was_resumed
     let done = driver.done(0);
     let reply = story.advance(&mut driver, vec![done], vec![ship]);
     assert_eq!(outcome(&reply), &AdvanceOutcome::Finished);
-    assert_eq!(story.live_run(&id).next_operation, OperationNo(1));
+    assert_eq!(story.live_run(&id).journal.next_operation, OperationNo(1));
     assert_eq!(
         story.status(&id),
         Status::Ready,

@@ -31,7 +31,7 @@ fn token_error(reply: &Reply) -> &str {
 /// Returns the author and the time of each answer.
 fn answers(story: &Story, id: &RunId) -> Vec<(String, u64)> {
     let answers = match story.run(id) {
-        AnyRun::Live(run) => run.answers.clone(),
+        AnyRun::Live(run) => run.recent.answers.clone(),
         AnyRun::Final(run) => run.answers.clone(),
     };
     answers.into_iter().map(|a| (a.by, a.at.0)).collect()

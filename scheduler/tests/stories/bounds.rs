@@ -1,7 +1,9 @@
 //! Maxima: the last value that is accepted, and the first that is refused.
 
 use holdfast_scheduler::{
-    bounds, commands::limits::waiter_search::AdmissibleWaiters, values::run::Run,
+    bounds,
+    commands::limits::waiter_search::AdmissibleWaiters,
+    values::run::{Run, RunPart},
 };
 
 use super::{
@@ -67,7 +69,7 @@ fn a_run_buffers_a_thousand_signals_and_refuses_the_next_without_losing_one() {
         story.apply_commands(story.epoch, next()),
         [Reply::Changed(Status::Running)]
     );
-    assert_eq!(story.live_run(&id).buffered.0 as usize, count);
+    assert_eq!(story.live_run(&id).signals.buffered as usize, count);
 }
 
 #[test]
@@ -355,7 +357,7 @@ fn a_run_keeps_the_newest_sixteen_answers() {
     for token in tokens {
         story.resolve(&id, token, &format!("person-{token}"), "true");
     }
-    let answers = &story.live_run(&id).answers;
+    let answers = &story.live_run(&id).recent.answers;
     assert_eq!(answers.len(), bounds::ANSWERS_SHOWN_MAX);
     assert_eq!(answers[0].by, "person-2");
 }
@@ -367,7 +369,8 @@ fn a_run_whose_journal_is_full_is_paused_but_can_still_complete() {
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
     let mut run = Arc::unwrap_or_clone(story.live_run(&id));
-    run.next_seq = Seq(bounds::JOURNAL_ROWS_MAX - 2);
+    run.journal
+        .forge(|journal| journal.next_seq = Seq(bounds::JOURNAL_ROWS_MAX - 2));
     story
         .rows
         .put(Key::Run(id.clone()), Row::Run(Arc::new(run)));
@@ -395,7 +398,8 @@ fn a_run_whose_journal_has_too_many_bytes_is_paused() {
     let mut driver = story.drive(&id, worker);
     story.advance(&mut driver, vec![], vec![charge()]);
     let mut run = Arc::unwrap_or_clone(story.live_run(&id));
-    run.journal_bytes = bounds::JOURNAL_BYTES_MAX - 6; // the output and the next input
+    run.journal
+        .forge(|journal| journal.bytes = bounds::JOURNAL_BYTES_MAX - 6); // the output and the next input
     let key = Key::Run(id.clone());
     story.rows.put(key, Row::Run(Arc::new(run)));
     let result = driver.result(0, AttemptOutcome::Done(bytes("1234")));
@@ -419,8 +423,14 @@ fn begin_next_step(story: &mut Story, driver: &mut Driver, grow: fn(&mut Run)) -
 
 #[test]
 fn each_resume_of_a_run_with_a_full_journal_allows_the_same_amount_again() {
-    let half_the_rows: fn(&mut Run) = |run| run.next_seq.0 += bounds::JOURNAL_ROWS_MAX / 2;
-    let half_the_bytes: fn(&mut Run) = |run| run.journal_bytes += bounds::JOURNAL_BYTES_MAX / 2;
+    let half_the_rows: fn(&mut Run) = |run| {
+        run.journal
+            .forge(|journal| journal.next_seq.0 += bounds::JOURNAL_ROWS_MAX / 2);
+    };
+    let half_the_bytes: fn(&mut Run) = |run| {
+        run.journal
+            .forge(|journal| journal.bytes += bounds::JOURNAL_BYTES_MAX / 2);
+    };
     for grow in [half_the_rows, half_the_bytes] {
         let mut story = Story::new();
         let worker = story.worker("w1");
@@ -506,8 +516,10 @@ fn a_run_that_has_used_the_numbers_of_all_operations_or_rows_can_only_end() {
         let worker = story.worker("w1");
         let id = story.start("order-1");
         let mut run = Arc::unwrap_or_clone(story.live_run(&id));
-        (run.next_operation, run.next_seq) = (next_operation, next_seq);
-        run.folded.first_row = next_seq;
+        run.journal.forge(|journal| {
+            (journal.next_operation, journal.next_seq) = (next_operation, next_seq);
+            journal.folded.first_row = next_seq;
+        });
         let key = Key::Run(id.clone());
         story.rows.put(key, Row::Run(Arc::new(run)));
 

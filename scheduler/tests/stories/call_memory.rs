@@ -4,10 +4,7 @@ use std::{cell::RefCell, ops::Range};
 
 use holdfast_scheduler::{apply::apply, bounds, values::cluster_call::CallTarget};
 
-use super::{
-    repeats::{request, started},
-    *,
-};
+use super::{repeats::started, *};
 
 const DAY: u64 = 24 * 3600 * 1000;
 
@@ -57,7 +54,7 @@ fn a_run_with_too_many_changes_within_a_day_refuses_more_and_says_when_to_retry(
     let more = pause(&story, &id, "more");
     assert_eq!(story.send(more.clone()), refused(18));
     let same_start = Start {
-        request: Some(request("more")),
+        request: Some(request_id("more")),
         ..start("order-1", "1")
     };
     let again = Start {
@@ -196,7 +193,7 @@ fn a_start_of_a_new_run_reads_nothing_about_calls() {
     story.worker("w1");
     let with_key = |id: &str| {
         ClientCommand::Start(Start {
-            request: Some(request("click-7")),
+            request: Some(request_id("click-7")),
             ..start(id, "1")
         })
     };

@@ -125,7 +125,7 @@ fn a_run_that_is_paused_while_it_waits_for_room_takes_none() {
 fn a_driver_that_waits_for_room_learns_that_it_has_lost_its_run() {
     for action in [RunAction::Cancel, RunAction::Pause] {
         let (Fleet { mut story, .. }, _, slow) = interrupted_run();
-        let lease = story.live_run(&slow).drive.unwrap().fence;
+        let lease = story.live_run(&slow).driver.lease.unwrap().fence;
         story.send(action.command(story.change(&slow, "change")));
         let stops_it =
             |effect: &Effect| matches!(effect, Effect::Stop { fence, .. } if *fence == lease);
@@ -144,7 +144,7 @@ fn the_results_of_moved_steps_wait_for_the_worker_that_has_their_run_in_memory()
     fleet.worker(2);
     for _ in 0..5 {
         fleet.finish(1);
-        let cached = fleet.story.live_run(&run_id("r0")).cached.unwrap();
+        let cached = fleet.story.live_run(&run_id("r0")).driver.cached.unwrap();
         assert_eq!((cached.session, fleet.running.len()), (own, 3));
     }
 }

@@ -162,7 +162,7 @@ fn a_healthy_run_and_a_cluster_with_older_nodes_store_nothing_about_failures() {
                 let is_marked = run
                     .steps()
                     .any(|(_, step)| step.attempts.failing_since.is_some());
-                is_marked || !run.failed_steps.is_empty()
+                is_marked || !run.step_failures.steps.is_empty()
             }
             Row::Finished(run) => run.failed_step.is_some(),
             _ => matches!(key, Key::ByClass(StatusClass::Retrying, ..)),

@@ -300,7 +300,7 @@ fn a_child_is_known_by_its_input_and_belongs_to_the_trace_of_its_parent() {
     let same = story.start_with("ship", "1");
     let is_known = matches!(same, Reply::Started { created: false, .. });
     assert!(is_known, "{same:?}");
-    assert_eq!(story.live_run(&run_id("ship")).parent, parent);
+    assert_eq!(story.live_run(&run_id("ship")).parent_span, parent);
 }
 
 /// Returns the code and the message with which a child is refused.
@@ -396,14 +396,14 @@ fn many_children_end_in_commands_of_a_bounded_size() {
     let done = driver.done(0);
     let second = children(2).collect();
     story.wait(1).advance(&mut driver, vec![done], second);
-    assert_eq!(story.live_run(&parent).open_children, 200);
+    assert_eq!(story.live_run(&parent).children.open, 200);
     story.cancel(&parent);
     let reply = story.fire_timers();
     assert!(
         matches!(reply, Reply::Processed { has_more: true, .. }),
         "{reply:?}"
     );
-    let open = story.live_run(&parent).open_children;
+    let open = story.live_run(&parent).children.open;
     assert_eq!(open as usize, 200 - bounds::RUNS_PER_COMMAND_MAX);
     end_children(&mut story);
     assert_eq!(story.status(&parent), Status::Cancelled);

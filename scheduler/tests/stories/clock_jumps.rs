@@ -4,17 +4,12 @@ use holdfast_scheduler::{
     audit_log,
     entry::CollectExpiredRuns,
     recovery::{Loss, begin_incarnation},
-    values::run::PartitionRow,
 };
 
-use super::{keys::*, *};
+use super::{keys::*, levels::group, *};
 
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
-
-fn group(story: &Story) -> PartitionRow {
-    story.rows.partition().unwrap().unwrap()
-}
 
 fn jump(story: &mut Story, by_ms: u64) {
     let to = story.now.after(Millis(by_ms));

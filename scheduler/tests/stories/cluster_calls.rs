@@ -15,6 +15,7 @@ use super::{
     keys::{create, new_key},
     limits::{ONE_AT_A_TIME, set, stripe},
     schedules::{new_schedule, time},
+    story::request_id,
     *,
 };
 
@@ -25,15 +26,11 @@ const TWO_AT_A_TIME: LimitSpec = LimitSpec {
     ..ONE_AT_A_TIME
 };
 
-fn key(text: &str) -> RequestId {
-    RequestId::new(text).unwrap()
-}
-
 fn set_retention(value: &str, request: &str) -> ClientCommand {
     ClientCommand::SetSetting(SetSetting {
         name: name("retention.completed"),
         value: value.to_owned(),
-        request: key(request),
+        request: request_id(request),
         partitions: 0,
     })
 }
@@ -42,7 +39,7 @@ fn deploy(version: u32, request: &str) -> ClientCommand {
     ClientCommand::Deploy(Deploy {
         workflow: name("order"),
         version: Version(version),
-        request: key(request),
+        request: request_id(request),
     })
 }
 
@@ -51,7 +48,7 @@ fn ramp(percent: u32, request: &str) -> ClientCommand {
         workflow: name("order"),
         version: Version(1),
         percent,
-        request: Some(key(request)),
+        request: Some(request_id(request)),
     })
 }
 
@@ -59,21 +56,21 @@ fn retire(version: u32, request: &str) -> ClientCommand {
     ClientCommand::RetireVersion(RetireVersion {
         workflow: name("order"),
         version: Version(version),
-        request: Some(key(request)),
+        request: Some(request_id(request)),
     })
 }
 
 fn revoke(text: &str, request: &str) -> ClientCommand {
     ClientCommand::ChangeKeys(KeyChange::Revoke {
         name: name(text),
-        request: Some(key(request)),
+        request: Some(request_id(request)),
     })
 }
 
 fn change_schedule(change: ScheduleChange, request: &str) -> ClientCommand {
     ClientCommand::ChangeSchedule(ChangeSchedule {
         change,
-        request: Some(key(request)),
+        request: Some(request_id(request)),
     })
 }
 
@@ -121,7 +118,7 @@ fn delete_schedule(request: &str) -> ClientCommand {
 fn remove_node(timeout: u64, request: &str) -> ClientCommand {
     ClientCommand::RememberCall(RememberCall {
         name: Name::from_stored("the removal of node 3"),
-        request: key(request),
+        request: request_id(request),
         digest: Digest(timeout),
         reply: bytes("node 3 is gone"),
     })
@@ -314,7 +311,7 @@ fn a_key_can_be_used_again_for_another_kind_of_change_and_for_another_target() {
         let reply = story.send(ClientCommand::SetLimit(SetLimit {
             name: LimitName::new(limit).unwrap(),
             spec: ONE_AT_A_TIME,
-            request: key("k"),
+            request: request_id("k"),
         }));
         assert_eq!(reply, Reply::LimitSet { previous: None });
     }
@@ -331,7 +328,7 @@ fn a_repeated_limit_may_have_its_rate_in_another_unit() {
                 rate: Some((count, Millis(per))),
                 ..ONE_AT_A_TIME
             },
-            request: key("k"),
+            request: request_id("k"),
         })
     };
     let first = story.send(set(10, 1_000));

@@ -40,7 +40,7 @@ pub fn move_now(story: &Story, id: &RunId, version: u32) -> MoveRun {
         run: id.clone(),
         version: Version(version),
         generation: run.generation,
-        journal_rows: run.next_seq,
+        journal_rows: run.journal.next_seq,
         request: None,
         option: None,
     }
@@ -148,7 +148,7 @@ fn a_run_that_moves_is_replayed_by_a_worker_of_the_other_version() {
     let id = story.start("order-1");
     let mut driver = story.drive(&id, old);
     story.advance(&mut driver, vec![], vec![wait_for("go", None)]);
-    assert!(story.live_run(&id).cached.is_some());
+    assert!(story.live_run(&id).driver.cached.is_some());
     let moved = move_now(&story, &id, 2);
     let reply = story.send(ClientCommand::MoveRun(moved.clone()));
     assert_eq!(reply, Reply::Changed(Status::Waiting));
@@ -157,7 +157,7 @@ fn a_run_that_moves_is_replayed_by_a_worker_of_the_other_version() {
     story.signal(&id, "go", "s1");
     assert_eq!(story.grant(Work::Run(id.clone()), old), Reply::NothingToDo);
     story.drive(&id, new);
-    let shown_from = story.live_run(&id).drive.unwrap().shown_from;
+    let shown_from = story.live_run(&id).driver.lease.unwrap().shown_from;
     assert_eq!(shown_from, Seq(0), "the whole journal is replayed");
 }
 

@@ -5,25 +5,25 @@ mod histories;
 
 use bytes::Bytes;
 use holdfast_scheduler::{
-    bounds, commands::entities::state, large_payload, memory_indexes::MemoryIndexes,
-    values::request::RequestOutcome, views::AnyRun,
+    bounds,
+    commands::entities::state,
+    large_payload,
+    memory_indexes::MemoryIndexes,
+    values::{request::RequestOutcome, run::RunPart},
+    views::AnyRun,
 };
 
-use super::*;
+use super::{story::request_id, *};
 
 fn ada() -> RunId {
     run_id("ada")
-}
-
-fn request(id: &str) -> RequestId {
-    RequestId::new(id).unwrap()
 }
 
 fn send_request(run: &str, id: &str) -> ClientCommand {
     ClientCommand::SendRequest(SendRequest {
         run: run_id(run),
         name: name("add"),
-        id: request(id),
+        id: request_id(id),
         input: bytes("1"),
         digest: Digest(1),
         start: Some(Box::new(Start {
@@ -39,7 +39,7 @@ fn send_request(run: &str, id: &str) -> ClientCommand {
 fn withdraw_request(id: &str) -> ClientCommand {
     ClientCommand::WithdrawRequest(WithdrawRequest {
         run: ada(),
-        id: request(id),
+        id: request_id(id),
     })
 }
 
@@ -98,7 +98,7 @@ fn stored_state(story: &Story) -> String {
 }
 
 fn outcome_of(story: &Story, id: &str) -> Option<RequestOutcome> {
-    let record = story.rows.request(&ada(), &request(id)).unwrap();
+    let record = story.rows.request(&ada(), &request_id(id)).unwrap();
     record?.outcome.clone()
 }
 
@@ -168,8 +168,10 @@ fn rows_and_operations_are_numbered_from_0_again_before_their_numbers_run_out() 
         let worker = story.entity_worker("w1");
         story.send(send_request("ada", "a"));
         let mut run = Arc::unwrap_or_clone(story.live_run(&ada()));
-        (run.next_seq, run.folded.first_row) = (Seq(row), Seq(row));
-        run.next_operation = OperationNo(operation);
+        run.journal.forge(|journal| {
+            (journal.next_seq, journal.folded.first_row) = (Seq(row), Seq(row));
+            journal.next_operation = OperationNo(operation);
+        });
         let entity = run.entity.as_mut().unwrap();
         (entity.first_row, entity.next_cut) = (Seq(row), Seq(row));
         entity.first_operation = OperationNo(operation);

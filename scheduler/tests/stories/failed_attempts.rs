@@ -9,15 +9,7 @@ use holdfast_scheduler::{
     values::failed_attempt::{AttemptKind, FailedAttempt},
 };
 
-use super::{maps::map, payloads::collect, restarts::restart_from, *};
-
-pub fn retryable(message: &str) -> AttemptOutcome {
-    AttemptOutcome::Retryable {
-        message: message.into(),
-        after: Some(Millis(100)),
-        not_yet: false,
-    }
-}
+use super::{causes::retryable, maps::map, payloads::collect, restarts::restart_from, *};
 
 pub fn declined() -> AttemptOutcome {
     AttemptOutcome::Terminal {
@@ -298,7 +290,7 @@ fn a_partition_below_the_third_level_keeps_no_failed_attempts() {
     );
     attempt(&mut story, (&id, 0), worker, retryable("refused"));
     assert_eq!(
-        (count_rows(&story), story.live_run(&id).failure_rows),
+        (count_rows(&story), story.live_run(&id).step_failures.rows),
         (0, 0)
     );
 }

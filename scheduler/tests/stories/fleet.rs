@@ -276,7 +276,7 @@ impl Fleet {
                     run: run.clone(),
                     fence,
                     number: 0,
-                    next_operation: self.story.live_run(&run).next_operation.0,
+                    next_operation: self.story.live_run(&run).journal.next_operation.0,
                     seen: 0,
                     grants: Vec::new(),
                 };
@@ -332,13 +332,14 @@ impl Fleet {
     fn advance(&mut self, id: &RunId, results: Vec<StepResult>) {
         let run = self.story.live_run(id);
         let Some(drive) = run
-            .drive
+            .driver
+            .lease
             .filter(|drive| drive.fence == self.drivers[id].fence)
         else {
             return; // the run was taken from this driver
         };
         let is_round_over =
-            run.open.len() == results.len() && run.open_children == 0 && run.maps.is_empty();
+            run.open.len() == results.len() && run.children.open == 0 && run.maps.is_empty();
         let function = self.functions.get_mut(id).unwrap();
         let operations = if is_round_over {
             function.pop_front().unwrap_or_else(|| vec![complete()])

@@ -51,8 +51,8 @@ fn a_fold_drops_the_journal_and_keeps_everything_else_about_the_run() {
 
     let run = story.live_run(&id);
     assert!(run.open.is_empty(), "the question is withdrawn");
-    assert_eq!((run.attributes.len(), run.buffered.0), (1, 1));
-    assert_eq!(run.next_operation, OperationNo(4));
+    assert_eq!((run.attributes.len(), run.signals.buffered), (1, 1));
+    assert_eq!(run.journal.next_operation, OperationNo(4));
     let rows = story.journal(&id);
     assert_eq!(rows.len(), 1);
     assert_eq!(rows[0].operations[0].kind, fold("9"));
@@ -62,7 +62,11 @@ fn a_fold_drops_the_journal_and_keeps_everything_else_about_the_run() {
 
     let mut driver = story.drive(&id, worker);
     story.advance(&mut driver, vec![], vec![wait_for("go", None)]);
-    assert_eq!(story.live_run(&id).buffered.0, 0, "the signal was not lost");
+    assert_eq!(
+        story.live_run(&id).signals.buffered,
+        0,
+        "the signal was not lost"
+    );
 }
 
 #[test]
@@ -167,7 +171,7 @@ fn a_function_that_only_folds_is_quarantined_and_other_runs_go_on() {
 fn a_fold_after_an_operation_begins_the_count_of_idle_folds_again() {
     let (mut story, id, worker, mut driver, done) = charging();
     story.advance(&mut driver, vec![done], vec![fold("1")]);
-    let idle_folds = |story: &Story| story.live_run(&id).folded.idle_folds;
+    let idle_folds = |story: &Story| story.live_run(&id).journal.folded.idle_folds;
     assert_eq!(idle_folds(&story), 0);
     let mut driver = story.drive(&id, worker);
     story.advance(&mut driver, vec![], vec![fold("2")]);
@@ -215,7 +219,7 @@ fn a_signal_that_a_wait_gets_together_with_a_fold_goes_to_the_next_wait() {
         let mut driver = story.drive(&id, worker);
         let reply = story.advance(&mut driver, vec![], last);
         assert_eq!(outcome(&reply), &AdvanceOutcome::Superseded);
-        assert_eq!(story.live_run(&id).buffered.0, 1);
+        assert_eq!(story.live_run(&id).signals.buffered, 1);
 
         let mut driver = story.drive(&id, worker);
         let next = OperationNo(driver.next_operation);

@@ -379,7 +379,7 @@ fn an_answer_that_the_workflow_cannot_read_is_ignored_and_the_next_one_counts() 
             Some(50_000),
             "the timeout is the same as before"
         );
-        assert!(run.answers.is_empty());
+        assert!(run.recent.answers.is_empty());
         let notes: Vec<_> = story
             .journal(&id)
             .into_iter()
@@ -438,9 +438,10 @@ fn a_wait_whose_answer_was_ignored_takes_the_next_buffered_signal() {
         story.signal(id, "approval", "right");
     });
     let run = story.live_run(&id);
-    assert_eq!((run.open.len(), run.buffered), (0, (0, 0)));
+    assert!(run.open.is_empty());
+    assert_eq!((run.signals.buffered, run.signals.buffered_bytes), (0, 0));
     // Workers of the first protocol cannot replay a wait with two outcomes.
-    assert_eq!(run.protocol, Protocol(2));
+    assert_eq!(run.journal.protocol, Protocol(2));
 }
 
 #[test]
@@ -464,7 +465,8 @@ fn a_signal_that_came_before_the_deadline_counts_even_if_an_unreadable_one_is_ig
         story.signal(id, "approval", "right");
         story.wait(50_000);
     });
-    assert_eq!(story.live_run(&id).buffered, (0, 0));
+    let signals = story.live_run(&id).signals.clone();
+    assert_eq!((signals.buffered, signals.buffered_bytes), (0, 0));
     let rows = story.journal(&id).into_iter();
     let outcomes: Vec<_> = rows.flat_map(|row| row.outcomes).collect();
     let received = (OperationNo(0), Outcome::Done(bytes("true")));
@@ -505,7 +507,7 @@ fn a_complaint_does_not_reopen_a_wait_that_has_lost_a_race() {
     story.send(ClientCommand::Advance(advance));
     let run = story.live_run(&id);
     assert!(!run.open.contains_key(&OperationNo(0)));
-    assert_eq!(run.buffered.0, 1, "the next wait receives the signal");
+    assert_eq!(run.signals.buffered, 1, "the next wait receives the signal");
 }
 
 #[test]
@@ -642,5 +644,5 @@ fn each_kept_step_has_the_generation_that_executed_it_however_often_its_run_is_r
     execute_and_fail(&mut story, &id, worker, &["mail"]);
     restart(&mut story, &id, named("ship"), "fourth");
     assert_eq!(generations(&story), [1, 4, 4]);
-    assert_eq!(story.live_run(&id).kept.len(), 1);
+    assert_eq!(story.live_run(&id).inherited.kept.len(), 1);
 }

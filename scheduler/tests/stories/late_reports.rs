@@ -2,7 +2,7 @@
 
 use holdfast_scheduler::levels;
 
-use super::*;
+use super::{reports::sent, *};
 
 fn mail(certainty: Certainty) -> StepSpec {
     StepSpec {
@@ -10,10 +10,6 @@ fn mail(certainty: Certainty) -> StepSpec {
         certainty,
         ..step("mail")
     }
-}
-
-fn sent() -> AttemptOutcome {
-    AttemptOutcome::Done(bytes("\"sent\""))
 }
 
 fn failed() -> AttemptOutcome {
@@ -93,7 +89,7 @@ fn a_run_continues_if_the_last_of_three_silent_workers_reports_after_all() {
     assert_eq!(story.status(&id), Status::Quarantined);
     assert_eq!(report(&mut story, &id, last, sent()), Reported::Accepted);
     assert_eq!(story.status(&id), Status::Ready);
-    assert!(story.live_run(&id).suspects.is_empty());
+    assert!(story.live_run(&id).worker_failures.suspects.is_empty());
 }
 
 #[test]

@@ -2,14 +2,14 @@
 
 use holdfast_scheduler::{
     bounds, levels,
-    values::run::{OpenKind, PartitionRow},
+    values::run::{OpenKind, PartitionRow, RunPart},
 };
 
 use super::*;
 
 const NEWER: Protocol = Protocol(2);
 
-fn group(story: &Story) -> PartitionRow {
+pub fn group(story: &Story) -> PartitionRow {
     story.rows.partition().unwrap().unwrap()
 }
 
@@ -145,7 +145,7 @@ fn until_the_level_rises_rows_are_those_that_the_first_release_writes() {
     let session = story.rows.session(newer).unwrap().unwrap();
     let run = story.live_run(&id);
     assert_eq!(
-        (session.protocol, run.protocol),
+        (session.protocol, run.journal.protocol),
         (Protocol::FIRST, Protocol::FIRST)
     );
 }
@@ -161,7 +161,8 @@ fn until_the_level_rises_a_run_with_a_full_journal_is_paused_again_after_a_resum
         let id = story.start("order-1");
         let mut driver = story.drive(&id, worker);
         let mut run = Arc::unwrap_or_clone(story.live_run(&id));
-        run.next_seq = Seq(bounds::JOURNAL_ROWS_MAX - 1);
+        run.journal
+            .forge(|journal| journal.next_seq = Seq(bounds::JOURNAL_ROWS_MAX - 1));
         let key = Key::Run(id.clone());
         story.rows.put(key, Row::Run(Arc::new(run)));
         story.advance(&mut driver, vec![], vec![charge()]);
@@ -189,7 +190,7 @@ fn the_size_of_a_journal_is_counted_only_if_all_nodes_know_it() {
         let id = story.start("order-1");
         let mut driver = story.drive(&id, worker);
         story.advance(&mut driver, vec![], vec![charge()]);
-        assert_eq!(story.live_run(&id).journal_bytes > 0, is_counted);
+        assert_eq!(story.live_run(&id).journal.bytes > 0, is_counted);
     }
 }
 
@@ -279,7 +280,7 @@ fn a_signal_that_arrived_before_an_upgrade_is_recognized_after_it() {
     story.level = levels::NEWEST;
     let repeated = story.signal(&id, "paid", "webhook-7");
     assert_eq!(repeated, Reply::Changed(Status::Ready));
-    assert_eq!(story.live_run(&id).buffered.0, 1);
+    assert_eq!(story.live_run(&id).signals.buffered, 1);
 }
 
 #[test]

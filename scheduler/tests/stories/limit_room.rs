@@ -267,7 +267,7 @@ fn a_limit_is_checked_again_if_a_waiter_gets_another_pool() {
         has_read_key: false,
     };
     story.advance(&mut driver, vec![result], vec![]);
-    assert!(story.live_run(&id).drive.is_none());
+    assert!(story.live_run(&id).driver.lease.is_none());
     assert!(is_check_requested(&story));
 }
 

@@ -95,7 +95,7 @@ fn a_move_at_a_fold_can_be_taken_back_and_needs_a_worker_that_checks_the_state()
     looping.advance(fold("2"));
     let run = looping.run();
     assert_eq!(
-        (run.version, run.protocol),
+        (run.version, run.journal.protocol),
         (Version(2), Protocol::ENTITIES)
     );
 }
@@ -161,7 +161,7 @@ fn a_restart_does_not_drop_the_rounds_after_an_undone_step_unless_it_names_the_s
         "drops the requests and signals",
     );
     restart_from(&mut looping.story, &looping.id, "charge");
-    assert_eq!(looping.run().next_operation, OperationNo(step));
+    assert_eq!(looping.run().journal.next_operation, OperationNo(step));
 }
 
 #[test]

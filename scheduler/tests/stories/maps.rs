@@ -84,7 +84,7 @@ fn items_begin_as_others_end_and_all_outcomes_arrive_with_the_end_of_the_map() {
     assert_eq!(end_of_map(&reply.deliveries[0]), (&done, vec![2, 3, 1]));
     let run = story.live_run(&id);
     assert!(run.maps.is_empty() && run.open.is_empty());
-    assert_eq!(run.next_operation, OperationNo(4));
+    assert_eq!(run.journal.next_operation, OperationNo(4));
 }
 
 #[test]
@@ -315,11 +315,11 @@ fn a_finished_run_can_be_restarted_from_its_map_and_from_a_step_after_it() {
     restart(&mut story, &id, from("ship"), "first");
     let kept = story.journal(&id);
     assert!(kept.iter().any(|row| row.items.is_some()));
-    assert_eq!(story.live_run(&id).next_operation, OperationNo(3));
+    assert_eq!(story.live_run(&id).journal.next_operation, OperationNo(3));
     let mut driver = story.drive(&id, worker);
     story.advance(&mut driver, vec![], vec![fail("NO")]);
     restart(&mut story, &id, from("mail"), "second");
-    assert_eq!(story.live_run(&id).next_operation, OperationNo(0));
+    assert_eq!(story.live_run(&id).journal.next_operation, OperationNo(0));
 }
 
 #[test]
@@ -386,7 +386,10 @@ fn a_map_of_the_largest_size_is_accepted() {
     let (mut story, id, _, mut driver) = begin(largest);
     let run = story.live_run(&id);
     assert_eq!(run.open.len(), bounds::ITEMS_IN_FLIGHT_MAX as usize);
-    assert_eq!(run.next_operation, OperationNo(bounds::MAP_ITEMS_MAX + 1));
+    assert_eq!(
+        run.journal.next_operation,
+        OperationNo(bounds::MAP_ITEMS_MAX + 1)
+    );
     let ship = vec![OperationKind::Step(step("ship"))];
     let reply = advanced(story.advance(&mut driver, vec![], ship));
     assert_eq!(reply.outcome, AdvanceOutcome::GoesOn, "items do not count");

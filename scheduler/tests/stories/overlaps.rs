@@ -147,7 +147,7 @@ fn a_replaced_run_has_the_options_of_the_newest_start() {
     let run = story.live_run(&id(1));
     assert_eq!(run.order, newest.order);
     assert_eq!(Vec::from_iter(run.attributes.clone()), newest.attributes);
-    assert_eq!(run.due, Some(story.now.after(Millis(700))));
+    assert_eq!(run.time_limit.due, Some(story.now.after(Millis(700))));
 }
 
 #[test]

@@ -195,7 +195,7 @@ fn after_a_large_output_only_workers_that_can_receive_it_continue_the_run() {
     let done = large_result(&driver, 0);
     let advance = driver.next_advance(vec![done], vec![sleep(1_000)]);
     send(&mut story, ClientCommand::Advance(advance));
-    let protocol = story.live_run(&driver.run).protocol;
+    let protocol = story.live_run(&driver.run).journal.protocol;
     assert_eq!(protocol, large_payload::PROTOCOL);
 }
 
@@ -213,7 +213,7 @@ fn a_driver_of_an_older_release_leaves_a_step_with_a_large_output_to_a_person() 
 fn the_size_of_a_journal_includes_large_payloads_and_errors_until_the_run_folds() {
     let (mut story, mut driver) = with_step(OperationKind::Step(step("ship")));
     let id = driver.run.clone();
-    let before = story.live_run(&id).journal_bytes;
+    let before = story.live_run(&id).journal.bytes;
     let done = large_result(&driver, 0);
     let next = vec![OperationKind::Step(step("mail")); 2];
     let input_bytes = 2 * step("mail").input.len() as u64;
@@ -226,11 +226,11 @@ fn the_size_of_a_journal_includes_large_payloads_and_errors_until_the_run_folds(
     let error_bytes = (code.len() + message.len()) as u64;
     let failed = driver.result(2, AttemptOutcome::Terminal { code, message });
     story.advance(&mut driver, vec![failed], vec![]);
-    let grown = story.live_run(&id).journal_bytes - before;
+    let grown = story.live_run(&id).journal.bytes - before;
     assert_eq!(grown, 600_000 + input_bytes + error_bytes);
     let done = driver.result(1, AttemptOutcome::Done(bytes("12")));
     story.advance(&mut driver, vec![done], vec![fold("345")]);
-    assert_eq!(story.live_run(&id).journal_bytes, 5);
+    assert_eq!(story.live_run(&id).journal.bytes, 5);
 }
 
 #[test]
@@ -263,7 +263,7 @@ fn the_output_of_an_item_of_a_map_can_be_as_large_as_that_of_a_step() {
         tolerated: None,
     });
     let (mut story, mut driver) = with_step(map);
-    let before = story.live_run(&driver.run).journal_bytes;
+    let before = story.live_run(&driver.run).journal.bytes;
     let done = large_result(&driver, 1);
     let advance = driver.next_advance(vec![done], vec![]);
     let reply = send(&mut story, ClientCommand::Advance(advance));
@@ -273,7 +273,7 @@ fn the_output_of_an_item_of_a_map_can_be_as_large_as_that_of_a_step() {
     let deliveries = advanced.deliveries.iter().filter_map(|row| row.delivery);
     driver.seen = deliveries.map(|delivery| delivery.0).max().unwrap();
     assert_eq!(count_rows(&story), 3, "the parts are stored");
-    let grown = story.live_run(&driver.run).journal_bytes - before;
+    let grown = story.live_run(&driver.run).journal.bytes - before;
     assert!(grown > 600_000, "workers get the whole output");
     story.advance(&mut driver, vec![], vec![fold("1")]);
     assert_eq!(count_rows(&story), 0, "the fold deletes them");
@@ -359,7 +359,7 @@ fn a_large_input_is_stored_once_and_lasts_as_long_as_its_run() {
     large_payload::restore(&story.rows, &id, &mut input).unwrap();
     assert_eq!(input, large("7"));
     assert_eq!(
-        story.live_run(&id).protocol,
+        story.live_run(&id).journal.protocol,
         large_payload::PROTOCOL,
         "older workers cannot receive it"
     );
@@ -506,7 +506,7 @@ fn a_child_run_gets_a_large_input_and_its_parent_keeps_the_large_result() {
     assert_eq!(count_rows(&story), 6, "each run has its own parts");
     let input = story.rows.input(&child, Generation(1)).unwrap().unwrap();
     assert_eq!(whole(&story, &child, &input), large("1"));
-    let protocol = story.live_run(&child).protocol;
+    let protocol = story.live_run(&child).journal.protocol;
     assert_eq!(protocol, large_payload::PROTOCOL);
 
     let mut driver = story.drive(&child, worker);

@@ -105,7 +105,7 @@ fn timers_and_waits_that_lost_a_race_are_closed() {
     let run = story.live_run(&id);
     assert!(run.open.keys().eq(&[OperationNo(4)]), "{:?}", run.open);
     send(&mut story, &id, "go", "2");
-    assert_eq!(story.live_run(&id).buffered.0, 1, "no wait takes it");
+    assert_eq!(story.live_run(&id).signals.buffered, 1, "no wait takes it");
 }
 
 #[test]
@@ -125,7 +125,8 @@ fn signals_that_a_lost_wait_has_received_reach_the_next_waits_in_order() {
     story.advance(&mut driver, vec![], operations);
     let expected = [received(3, "1"), received(4, "2"), received(5, "3")];
     assert!(outcomes(&story, &id).ends_with(&expected));
-    assert_eq!(story.live_run(&id).buffered, (0, 0));
+    let signals = story.live_run(&id).signals.clone();
+    assert_eq!((signals.buffered, signals.buffered_bytes), (0, 0));
 }
 
 #[test]
@@ -151,7 +152,7 @@ fn a_wait_that_is_withdrawn_as_soon_as_it_begins_takes_no_signal() {
     let mut driver = story.drive(&id, worker);
     let lost = vec![wait_for("go", None), withdraw(&[], &[0]), sleep(1_000)];
     story.advance(&mut driver, vec![], lost);
-    assert_eq!(story.live_run(&id).buffered.0, 1);
+    assert_eq!(story.live_run(&id).signals.buffered, 1);
     let mut outcomes = story.journal(&id).into_iter().flat_map(|row| row.outcomes);
     assert_eq!(outcomes.next(), None);
 }
@@ -168,7 +169,7 @@ fn a_signal_is_given_back_once() {
     let mut driver = story.drive(&id, worker);
     let twice = vec![withdraw(&[], &[0]), withdraw(&[], &[0])];
     story.advance(&mut driver, vec![], twice);
-    assert_eq!(story.live_run(&id).buffered.0, 1);
+    assert_eq!(story.live_run(&id).signals.buffered, 1);
 }
 
 #[test]
@@ -183,7 +184,7 @@ fn a_signal_that_two_lost_waits_have_received_is_kept_for_a_third_one() {
     story.advance(&mut driver, vec![], vec![withdraw(&[], &[0]), go()]);
     assert_eq!(last_outcomes(&story, &id), [received(3, "1")]);
     story.advance(&mut driver, vec![], vec![withdraw(&[], &[3])]);
-    assert_eq!(story.live_run(&id).buffered.0, 1);
+    assert_eq!(story.live_run(&id).signals.buffered, 1);
 }
 
 #[test]
@@ -197,7 +198,7 @@ fn the_answer_to_a_question_is_given_to_no_other_wait() {
     story.resolve(&id, 7, "mia", "true");
     let mut driver = story.drive(&id, worker);
     story.advance(&mut driver, vec![], vec![withdraw(&[], &[0])]);
-    assert_eq!(story.live_run(&id).buffered.0, 0);
+    assert_eq!(story.live_run(&id).signals.buffered, 0);
 }
 
 #[test]
@@ -248,7 +249,7 @@ fn the_first_driver_decides_whether_a_run_withdraws_what_its_function_drops() {
         story.advance(&mut driver, vec![], vec![sleep(1_000)]);
         story.wait(1_000).fire_timers();
         story.drive(&id, second);
-        assert_eq!(story.live_run(&id).withdraws_dropped, expected);
+        assert_eq!(story.live_run(&id).journal.withdraws_dropped, expected);
     }
 }
 

@@ -191,7 +191,7 @@ impl History {
     /// A step that waits although its limits are open and one of its workers has room.
     fn find_needless_wait(&self) -> Option<Work> {
         let runs = self.open_runs();
-        if runs.iter().any(|run| run.is_exclusive()) {
+        if runs.iter().any(|run| run.worker_failures.is_exclusive()) {
             return None; // such a run shares no worker
         }
         let mut runs = runs

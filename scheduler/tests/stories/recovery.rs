@@ -49,7 +49,7 @@ fn leases_from_before_a_recovery_are_void_and_newer_fences_are_larger_than_lost_
     let newest = story.drive(&id, worker);
     assert!(newest.fence > lost_lease.fence);
     assert!(newest.grants[0].fence > lost_lease.grants[0].fence);
-    assert!(story.live_run(&id).suspects.is_empty());
+    assert!(story.live_run(&id).worker_failures.suspects.is_empty());
 }
 
 #[test]

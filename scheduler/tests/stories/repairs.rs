@@ -211,7 +211,7 @@ fn what_the_workflow_requested_after_it_had_seen_a_failure_is_dropped() {
     let shipped = effect("ship", EffectState::Done, 4, 1);
     assert_eq!(again, [effect("mail", EffectState::Failed, 1, 1), shipped]);
     repaired(&mut story, &id);
-    assert_eq!(story.live_run(&id).next_operation, OperationNo(4));
+    assert_eq!(story.live_run(&id).journal.next_operation, OperationNo(4));
 }
 
 #[test]

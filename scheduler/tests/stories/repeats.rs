@@ -6,19 +6,15 @@ use holdfast_scheduler::{
 };
 use proptest::prelude::*;
 
-use crate::story::*;
+use crate::story::{request_id, *};
 
 const DAY: u64 = 24 * 3600 * 1000;
-
-pub fn request(text: &str) -> RequestId {
-    RequestId::new(text).unwrap()
-}
 
 /// Returns a start of `order-1` that may begin a new generation.
 fn restart(if_ended: IfEnded, key: &str) -> ClientCommand {
     ClientCommand::Start(Start {
         if_ended,
-        request: Some(request(key)),
+        request: Some(request_id(key)),
         ..start("order-1", "1")
     })
 }
@@ -26,7 +22,7 @@ fn restart(if_ended: IfEnded, key: &str) -> ClientCommand {
 /// Returns a start with a signal. The first release gives the same id to the signals of all starts
 /// of a run.
 fn with_signal(input: &str, payload: &str) -> ClientCommand {
-    let id = request("start-order-1");
+    let id = request_id("start-order-1");
     ClientCommand::Start(Start {
         signal: Some((name("added"), id, bytes(payload))),
         ..start("order-1", input)
@@ -61,7 +57,7 @@ fn signals_of_repeated_starts_are_distinguished_by_their_payload() {
         assert!(matches!(reply, Reply::Started { .. }), "{reply:?}");
     }
     let run = story.live_run(&run_id("order-1"));
-    assert_eq!(run.buffered.0, 3);
+    assert_eq!(run.signals.buffered, 3);
 }
 
 #[test]
@@ -74,7 +70,7 @@ fn a_start_with_a_signal_delivers_it_to_an_existing_run_with_another_input() {
         (1, false)
     );
     let run = story.live_run(&run_id("order-1"));
-    assert_eq!(run.buffered.0, 1);
+    assert_eq!(run.signals.buffered, 1);
     let conflict = story.start_with("order-1", "2");
     assert!(matches!(conflict, Reply::Rejected(Rejected::IdConflict(_))));
 }
@@ -110,7 +106,7 @@ fn a_signal_id_can_be_reused_only_for_a_signal_with_another_name() {
         story.send(ClientCommand::Signal(Signal {
             run: id.clone(),
             name: name(signal),
-            id: request("webhook-7"),
+            id: request_id("webhook-7"),
             payload: bytes(payload),
         }))
     };
@@ -123,7 +119,7 @@ fn a_signal_id_can_be_reused_only_for_a_signal_with_another_name() {
         "{reused:?}"
     );
     let run = story.live_run(&id);
-    assert_eq!(run.buffered.0, 2);
+    assert_eq!(run.signals.buffered, 2);
 }
 
 #[test]
@@ -134,7 +130,7 @@ fn the_first_payload_of_a_repeated_signal_is_found_before_and_after_its_delivery
     let signal = |payload: &str| Signal {
         run: id.clone(),
         name: name("paid"),
-        id: request("webhook-7"),
+        id: request_id("webhook-7"),
         payload: bytes(payload),
     };
     let first = |story: &Story, payload: &str| {
@@ -148,7 +144,7 @@ fn the_first_payload_of_a_repeated_signal_is_found_before_and_after_its_delivery
     let mut driver = story.drive(&id, worker);
     let waits = vec![wait_for("paid", None), wait_for("paid", None)];
     story.advance(&mut driver, vec![], waits);
-    assert_eq!(story.live_run(&id).buffered.0, 0);
+    assert_eq!(story.live_run(&id).signals.buffered, 0);
     assert_eq!(first(&story, "1.0"), Some(bytes("1")));
 }
 
@@ -176,8 +172,8 @@ fn the_key_of_a_start_cannot_be_reused_with_another_signal_or_another_option() {
     finish(&mut story, worker, complete());
     let first = Start {
         if_ended: IfEnded::NewGeneration,
-        request: Some(request("click-7")),
-        signal: Some((name("added"), request("s1"), bytes("tea"))),
+        request: Some(request_id("click-7")),
+        signal: Some((name("added"), request_id("s1"), bytes("tea"))),
         ..start("order-1", "1")
     };
     let mut send = |start: Start| story.send(ClientCommand::Start(start));
@@ -185,7 +181,7 @@ fn the_key_of_a_start_cannot_be_reused_with_another_signal_or_another_option() {
     assert_eq!(started(&send(first.clone())), (2, false));
     let others = [
         Start {
-            signal: Some((name("added"), request("s2"), bytes("milk"))),
+            signal: Some((name("added"), request_id("s2"), bytes("milk"))),
             ..first.clone()
         },
         Start {
@@ -220,7 +216,7 @@ fn a_repeated_start_may_have_its_attributes_in_another_order_but_no_other_values
     story.worker("w1");
     let first = Start {
         if_ended: IfEnded::NewGeneration,
-        request: Some(request("click-7")),
+        request: Some(request_id("click-7")),
         attributes: vec![
             (name("express"), Attribute::Flag(true)),
             (name("cents"), Attribute::Number(4_200)),
@@ -248,7 +244,7 @@ fn a_new_generation_receives_a_signal_with_an_id_of_the_earlier_one() {
     finish(&mut story, worker, complete());
     story.send(restart(IfEnded::NewGeneration, "again"));
     story.signal(&id, "paid", "webhook-7");
-    assert_eq!(story.live_run(&id).buffered.0, 1);
+    assert_eq!(story.live_run(&id).signals.buffered, 1);
 }
 
 #[test]
@@ -413,14 +409,14 @@ fn a_start_without_newer_options_is_remembered_with_the_digest_of_earlier_releas
     story.worker("w1");
     let command = Start {
         if_ended: IfEnded::NewGeneration,
-        request: Some(request("click-7")),
+        request: Some(request_id("click-7")),
         timeout: Some(Millis(5_000)),
         ..start("order-1", "1")
     };
     story.send(ClientCommand::Start(command.clone()));
     let call = story
         .rows
-        .call(&command.run, &request("click-7"), CallKind::Start);
+        .call(&command.run, &request_id("click-7"), CallKind::Start);
     let (input, timeout) = (command.digest.0.to_be_bytes(), 5_000_u64.to_be_bytes());
     let arguments = [
         &b"order"[..],
@@ -460,7 +456,7 @@ fn client_command(story: &Story, kind: u8, number: usize) -> ClientCommand {
         3 => ClientCommand::Signal(Signal {
             run: id,
             name: name("added"),
-            id: request(&key),
+            id: request_id(&key),
             payload: bytes("1"),
         }),
         4 => RunAction::Pause.command(change),
@@ -471,12 +467,12 @@ fn client_command(story: &Story, kind: u8, number: usize) -> ClientCommand {
         9 => ClientCommand::RestartRun(RestartRun {
             run: id,
             from: RestartPoint::Beginning,
-            request: request(&key),
+            request: request_id(&key),
         }),
         _ => ClientCommand::RetryNow(RetryNow {
             run: id,
             step: None,
-            request: request(&key),
+            request: request_id(&key),
         }),
     }
 }

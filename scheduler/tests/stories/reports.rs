@@ -12,7 +12,7 @@ fn mail() -> OperationKind {
     })
 }
 
-fn sent() -> AttemptOutcome {
+pub fn sent() -> AttemptOutcome {
     AttemptOutcome::Done(bytes("\"sent\""))
 }
 
@@ -158,5 +158,5 @@ fn until_the_level_rises_no_report_is_remembered() {
         Reported::Accepted
     );
     assert_eq!(report(&mut story, &id, 0, fence, sent()), Reported::Stale);
-    assert!(story.live_run(&id).reports.is_empty());
+    assert!(story.live_run(&id).recent.reports.is_empty());
 }

@@ -6,7 +6,7 @@ use holdfast_scheduler::{
 
 use super::*;
 use crate::{
-    requests::{Cart, add, receive, replied, reply, request, request_id, with_start},
+    requests::{Cart, add, receive, replied, reply, request, with_start},
     retention::{collect, keys_of},
 };
 

@@ -2,7 +2,7 @@
 
 use holdfast_scheduler::{bounds, levels, values::request::RequestOutcome};
 
-use super::*;
+use super::{story::request_id, *};
 
 /// A run that is driven by a worker, and has not requested anything yet.
 pub struct Cart {
@@ -39,7 +39,7 @@ impl Cart {
 
     /// Returns the IDs of the requests that the reply delivers.
     pub fn advance(&mut self, operations: Vec<OperationKind>) -> Vec<String> {
-        if self.story.live_run(&self.id).ready_since.is_some() {
+        if self.story.live_run(&self.id).driver.ready_since.is_some() {
             self.driver = self.story.drive(&self.id, self.worker);
         }
         let reply = self.story.advance(&mut self.driver, vec![], operations);
@@ -77,10 +77,6 @@ fn received_in(rows: &[JournalRow]) -> Vec<String> {
         _ => None,
     });
     ids.collect()
-}
-
-pub fn request_id(id: &str) -> RequestId {
-    RequestId::new(id).unwrap()
 }
 
 pub fn request(kind: &str, id: &str) -> SendRequest {

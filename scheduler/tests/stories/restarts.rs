@@ -81,9 +81,9 @@ fn earlier_results_stay_with_their_keys_and_are_undone_if_the_new_generation_fai
         "the step is requested again"
     );
     let run = story.live_run(&id);
-    assert_eq!(run.next_operation, OperationNo(1));
+    assert_eq!(run.journal.next_operation, OperationNo(1));
     let kept_bytes = "{}".len() + "\"ok\"".len(); // the input and the output of the charge
-    assert_eq!(run.journal_bytes, kept_bytes as u64);
+    assert_eq!(run.journal.bytes, kept_bytes as u64);
     let generations = [0, 1].map(|operation| run.generation_of(OperationNo(operation)).0);
     assert_eq!(generations, [1, 2]);
 
@@ -139,8 +139,8 @@ fn a_step_whose_undo_has_begun_is_not_kept() {
     let reply = restart_from(&mut story, &id, "charge");
     assert!(is_second_generation(&reply), "{reply:?}");
     let run = story.live_run(&id);
-    assert_eq!(run.next_operation, OperationNo(0));
-    assert!(run.kept.is_empty());
+    assert_eq!(run.journal.next_operation, OperationNo(0));
+    assert!(run.inherited.kept.is_empty());
 }
 
 #[test]
@@ -422,7 +422,7 @@ fn a_restarted_run_has_its_time_limit_again_from_its_new_start() {
             story.wait(700);
             let reply = restart(&mut story, &id, from, &request);
             assert!(matches!(reply, Reply::Started { created: true, .. }));
-            let due = story.live_run(&id).due;
+            let due = story.live_run(&id).time_limit.due;
             assert_eq!(due, Some(story.now.after(limit)));
         }
     }

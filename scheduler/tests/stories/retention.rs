@@ -436,7 +436,7 @@ fn only_the_identity_and_the_end_of_a_run_remain_after_its_retention_period() {
     let before = finished(&story);
     assert_eq!((before.reports.len(), before.answers.len()), (1, 1));
     assert!(before.last_advance.is_some() && before.restart.is_some());
-    assert!(before.parent.is_some());
+    assert!(before.parent_span.is_some());
     story.wait(1);
     assert_eq!(collect(&mut story, [1, 1, 9_000], 9), deleted(1, false));
     let expected = FinishedRun {
@@ -447,7 +447,7 @@ fn only_the_identity_and_the_end_of_a_run_remain_after_its_retention_period() {
         answers: vec![],
         attributes: Attributes::new(),
         warnings: vec![],
-        parent: None,
+        parent_span: None,
         restart: None,
         order: RunOrder::default(),
         forgotten: true,

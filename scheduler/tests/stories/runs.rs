@@ -175,7 +175,8 @@ fn a_wait_takes_a_buffered_signal_at_once_and_a_repeat_is_the_same_send() {
     };
     assert_eq!(advanced.deliveries.len(), 1);
     assert_eq!(advanced.outcome, AdvanceOutcome::GoesOn);
-    assert_eq!(story.live_run(&id).buffered, (0, 0));
+    let signals = story.live_run(&id).signals.clone();
+    assert_eq!((signals.buffered, signals.buffered_bytes), (0, 0));
 }
 
 #[test]
@@ -211,7 +212,7 @@ fn a_run_that_waits_for_a_worker_keeps_its_place_when_another_signal_arrives() {
     story.signal(&id, "paid", "s1");
     let since = story.now;
     story.wait(10).signal(&id, "packed", "s2");
-    assert_eq!(story.live_run(&id).ready_since, Some(since));
+    assert_eq!(story.live_run(&id).driver.ready_since, Some(since));
 }
 
 #[test]

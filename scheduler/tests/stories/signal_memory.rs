@@ -92,7 +92,7 @@ fn a_loop_remembers_its_first_signals_for_good_and_the_later_ones_for_a_week() {
     assert!(inbox.remembers(late) && inbox.remembers(late + 299));
     let repeat = inbox.signal(late, "true");
     inbox.story.send(repeat);
-    assert_eq!(inbox.story.live_run(&inbox.id).buffered.0, 0);
+    assert_eq!(inbox.story.live_run(&inbox.id).signals.buffered, 0);
     inbox.story.wait(1);
     inbox.receive(late + 301..late + 500);
     assert!(!inbox.remembers(late) && !inbox.remembers(late + 299));

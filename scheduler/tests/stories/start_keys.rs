@@ -10,14 +10,14 @@ use holdfast_scheduler::{
 };
 
 use super::{
-    repeats::{finish, request, started},
+    repeats::{finish, started},
     *,
 };
 
 #[test]
 fn a_start_that_would_return_the_run_cannot_be_repeated_under_its_key_with_another_option() {
     let first = Start {
-        request: Some(request("click-7")),
+        request: Some(request_id("click-7")),
         timeout: Some(Millis(5_000)),
         ..start("order-1", "1")
     };
@@ -63,7 +63,7 @@ fn another_input_under_the_key_of_a_start_is_a_conflict_of_the_id_or_a_correctio
     let worker = story.worker("w1");
     let with_key = |input: &str| {
         ClientCommand::Start(Start {
-            request: Some(request("order-1")),
+            request: Some(request_id("order-1")),
             ..start("order-1", input)
         })
     };
@@ -82,7 +82,7 @@ fn a_node_recognizes_the_starts_that_would_begin_a_new_generation() {
     let worker = story.worker("w1");
     let with_key = |key: &str| Start {
         if_ended: IfEnded::NewGeneration,
-        request: Some(request(key)),
+        request: Some(request_id(key)),
         ..start("order-1", "1")
     };
     story.send(ClientCommand::Start(with_key("first")));
@@ -90,7 +90,7 @@ fn a_node_recognizes_the_starts_that_would_begin_a_new_generation() {
     let is_repeat = |key: &str| {
         let again = with_key(key);
         let digest = digest_of(&again, &again.order);
-        let call = CallIdentity::of_start(&again.run, &request(key), digest);
+        let call = CallIdentity::of_start(&again.run, &request_id(key), digest);
         call.is_remembered(&story.rows).unwrap()
     };
     assert!(is_repeat("first") && !is_repeat("second"));
@@ -109,7 +109,7 @@ fn a_start_writes_a_row_about_its_call_only_if_it_has_a_key_and_begins_a_run() {
     };
     let with_key = |id: &str, key: &str| {
         ClientCommand::Start(Start {
-            request: Some(request(key)),
+            request: Some(request_id(key)),
             ..start(id, "1")
         })
     };
@@ -124,7 +124,7 @@ fn a_start_writes_a_row_about_its_call_only_if_it_has_a_key_and_begins_a_run() {
 fn a_tenant_is_stored_and_belongs_to_the_key_of_a_start_only_if_all_nodes_know_tenants() {
     let start_for = |tenant| {
         ClientCommand::Start(Start {
-            request: Some(request("click-7")),
+            request: Some(request_id("click-7")),
             order: RunOrder {
                 tenant: Some(Tenant::new(tenant).unwrap()),
                 ..RunOrder::default()

@@ -58,6 +58,10 @@ pub fn run_id(text: &str) -> RunId {
     RunId::new(text).unwrap()
 }
 
+pub fn request_id(text: &str) -> RequestId {
+    RequestId::new(text).unwrap()
+}
+
 pub fn bytes(text: &str) -> Bytes {
     Bytes::copy_from_slice(text.as_bytes())
 }
@@ -286,7 +290,7 @@ impl Story {
             _ => None,
         });
         let (fence, grants) = granted.unwrap();
-        let next_operation = self.live_run(id).next_operation.0;
+        let next_operation = self.live_run(id).journal.next_operation.0;
         Driver {
             run: id.clone(),
             fence,

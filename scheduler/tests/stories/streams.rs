@@ -9,7 +9,7 @@ use holdfast_scheduler::{
 
 use super::*;
 use crate::{
-    requests::{Cart, add, request_id, with_start},
+    requests::{Cart, add, with_start},
     retention::{collect, keys_of},
 };
 

@@ -67,7 +67,7 @@ fn the_timeout_of_a_scheduled_run_begins_with_its_scheduled_time() {
         story.wait(ms).fire_timers();
         assert_eq!(story.status(&id), status);
         if status == Status::Ready {
-            let waits_since = story.live_run(&id).ready_since;
+            let waits_since = story.live_run(&id).driver.ready_since;
             assert_eq!(waits_since, Some(at), "for a worker");
             assert_eq!(story.run(&id).summary().starts, None);
         }
@@ -112,7 +112,7 @@ fn a_scheduled_run_waits_for_a_worker_from_its_start_time_on_at_every_level() {
             ..start("order-1", "1")
         }));
         story.wait(60_000).fire_timers();
-        let waits_since = story.live_run(&run_id("order-1")).ready_since;
+        let waits_since = story.live_run(&run_id("order-1")).driver.ready_since;
         assert_eq!(waits_since, Some(story.now));
     }
 }

@@ -1,6 +1,10 @@
 //! The workflow that starts when runs are in trouble, and the notices that it gets.
 
-use holdfast_scheduler::{commands::starts::open_input, levels, values::attribute::Attribute};
+use holdfast_scheduler::{
+    commands::starts::open_input,
+    levels,
+    values::{attribute::Attribute, run::RunPart},
+};
 
 use super::{
     deletion::rows_with,
@@ -171,7 +175,8 @@ fn a_run_is_reported_if_a_command_on_it_panics() {
     story.advance(&mut driver, vec![], vec![charge()]);
     // With this row, the next step gets the number of the first one, which is still open.
     let mut run = Arc::unwrap_or_clone(story.live_run(&id));
-    run.next_operation = OperationNo(0);
+    run.journal
+        .forge(|journal| journal.next_operation = OperationNo(0));
     story.rows.put(Key::Run(id), Row::Run(Arc::new(run)));
     driver.next_operation = 0;
     assert_eq!(

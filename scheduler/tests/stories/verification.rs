@@ -1,6 +1,10 @@
 //! The verification of a backup reports rows that do not fit together.
 
-use holdfast_scheduler::{invariants, memory_indexes::MemoryIndexes, values::run::Run};
+use holdfast_scheduler::{
+    invariants,
+    memory_indexes::MemoryIndexes,
+    values::run::{Run, RunPart},
+};
 
 use super::{
     limits::{ONE_AT_A_TIME, limited, set},
@@ -98,7 +102,7 @@ fn a_run_that_contradicts_itself_or_its_question_is_reported() {
             },
         ),
         ("order-1", "run order-1 cannot be cached", |run| {
-            run.next_seq = Seq(0);
+            run.journal.forge(|journal| journal.next_seq = Seq(0));
         }),
         ("order-1", "the token of wait 3 of order-1 is lost", |run| {
             run.generation = Generation(2);

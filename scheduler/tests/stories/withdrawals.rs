@@ -12,7 +12,7 @@ fn one_second_after(operations: Vec<OperationKind>) -> (Story, RunId, SessionId,
     let mut driver = story.drive(&id, worker);
     story.advance(&mut driver, vec![], operations);
     story.wait(1_000).fire_timers();
-    if story.live_run(&id).drive.is_none() {
+    if story.live_run(&id).driver.lease.is_none() {
         driver = story.drive(&id, worker);
     }
     (story, id, worker, driver)
@@ -38,7 +38,7 @@ fn a_child_run_that_lost_a_race_is_cancelled_and_its_parent_goes_on() {
     let reason = "its parent order-1 does not need it any more";
     assert_eq!(ship.end, End::Cancelled(reason.into()));
     let parent = story.live_run(&id);
-    assert_eq!((parent.open_children, parent.withdrawn_children), (0, 0));
+    assert_eq!((parent.children.open, parent.children.withdrawn), (0, 0));
     assert_eq!(
         story.status(&id),
         Status::Waiting,
@@ -60,7 +60,7 @@ fn a_child_run_is_withdrawn_once_and_a_detached_one_never() {
         children: ["ship", "ship", "mail"].map(run_id).to_vec(),
     });
     story.advance(&mut driver, vec![], vec![both, wait_for("go", None)]);
-    assert_eq!(story.live_run(&id).withdrawn_children, 1);
+    assert_eq!(story.live_run(&id).children.withdrawn, 1);
     story.fire_timers();
     assert_eq!(story.status(&run_id("ship")), Status::Cancelled);
     assert_eq!(story.status(&run_id("mail")), Status::Ready);
@@ -72,7 +72,7 @@ fn a_withdrawn_operation_whose_child_was_refused_cancels_no_other_child_with_its
     let (mut story, id, worker, mut driver) = one_second_after(begun);
     let go = wait_for("go", None);
     story.advance(&mut driver, vec![], vec![withdraw_child(1, "ship"), go]);
-    assert_eq!(story.live_run(&id).withdrawn_children, 0);
+    assert_eq!(story.live_run(&id).children.withdrawn, 0);
     story.fire_timers();
     let ship = run_id("ship");
     let mut driver = story.drive(&ship, worker);
@@ -199,10 +199,10 @@ fn one_command_withdraws_only_some_of_the_child_runs_since_a_mark() {
     story.advance(&mut driver, vec![], folded.collect());
     let mut driver = story.drive(&id, worker);
     story.advance(&mut driver, vec![], vec![undo_to(0)]);
-    assert_eq!(story.live_run(&id).withdrawn_children, 128);
+    assert_eq!(story.live_run(&id).children.withdrawn, 128);
     while let Reply::Processed { has_more: true, .. } = story.fire_timers() {}
     let run = story.live_run(&id);
-    assert_eq!((run.open_children, run.open.len()), (0, 0));
+    assert_eq!((run.children.open, run.open.len()), (0, 0));
 }
 
 #[test]
@@ -240,7 +240,7 @@ fn a_fold_keeps_child_runs_and_the_steps_that_have_lost_a_race() {
     assert_eq!(outcome(&reply), &AdvanceOutcome::Superseded);
     let run = story.live_run(&id);
     assert!(run.open.keys().eq(&[OperationNo(0)]), "{:?}", run.open);
-    assert_eq!(run.open_children, 1);
+    assert_eq!(run.children.open, 1);
 
     story.report(&id, 0, fence, AttemptOutcome::Done(bytes("7")));
     let mut driver = story.drive(&id, worker);

@@ -24,11 +24,11 @@ fn a_worker_that_kept_the_function_is_preferred_and_needs_only_newer_rows_while_
     let mut story = Story::new();
     let (one, two) = (story.worker("w1"), story.worker("w2"));
     let id = story.start("order-1");
-    let shown_from = |story: &Story| story.live_run(&id).drive.unwrap().shown_from;
+    let shown_from = |story: &Story| story.live_run(&id).driver.lease.unwrap().shown_from;
     let mut driver = story.drive(&id, one);
     assert_eq!(shown_from(&story), Seq(0), "no worker has seen the run");
     story.advance(&mut driver, vec![], vec![wait_for("approval", None)]);
-    let next_seq = story.live_run(&id).next_seq;
+    let next_seq = story.live_run(&id).journal.next_seq;
     story.signal(&id, "approval", "s1");
     let preferred = |story: &Story| {
         let ready = story.live_run(&id).ready_work();
@@ -74,7 +74,7 @@ fn a_run_that_crashes_three_workers_is_quarantined_but_a_reconnect_is_no_crash()
         if driver.next_operation == 0 {
             story.advance(&mut driver, vec![], vec![charge()]);
         }
-        let exclusive = |story: &Story| story.live_run(&id).is_exclusive();
+        let exclusive = |story: &Story| story.live_run(&id).worker_failures.is_exclusive();
         assert_eq!(exclusive(&story), process == "p3", "after two deaths");
         story.lose_worker(worker);
     }
@@ -85,9 +85,9 @@ fn a_run_that_crashes_three_workers_is_quarantined_but_a_reconnect_is_no_crash()
     let mut driver = story.drive(&id, worker);
     story.advance(&mut driver, vec![], vec![charge()]);
     story.lose_worker(worker);
-    assert_eq!(story.live_run(&id).suspects.len(), 1);
+    assert_eq!(story.live_run(&id).worker_failures.suspects.len(), 1);
     story.worker("p9");
-    assert_eq!(story.live_run(&id).suspects.len(), 0);
+    assert_eq!(story.live_run(&id).worker_failures.suspects.len(), 0);
 }
 
 #[test]
@@ -162,7 +162,7 @@ fn a_worker_that_leaves_ends_its_leases_in_bounded_parts_and_takes_no_more() {
     assert_eq!(story.send(detach()), Reply::NothingToDo);
     for id in &runs {
         assert_eq!(story.status(id), Status::Ready);
-        assert!(story.live_run(id).suspects.is_empty());
+        assert!(story.live_run(id).worker_failures.suspects.is_empty());
     }
 }
 
@@ -227,7 +227,7 @@ fn a_run_that_one_worker_cannot_replay_goes_to_another_one() {
     story.advance(&mut driver, vec![], vec![charge()]);
     let done = driver.done(0);
     story.advance(&mut driver, vec![done], vec![charge()]);
-    assert_eq!(story.live_run(&id).refused_by, []);
+    assert_eq!(story.live_run(&id).worker_failures.refused_by, []);
 }
 
 #[test]
@@ -322,7 +322,7 @@ fn a_completed_step_ends_the_suspicion_that_a_run_kills_its_workers() {
         story.drive(&id, worker);
         story.lose_worker(worker);
     }
-    assert!(story.live_run(&id).is_exclusive());
+    assert!(story.live_run(&id).worker_failures.is_exclusive());
     let worker = story.worker("p3");
     let mut driver = story.drive(&id, worker);
     story.advance(&mut driver, vec![], vec![charge()]);
@@ -330,5 +330,5 @@ fn a_completed_step_ends_the_suspicion_that_a_run_kills_its_workers() {
     story.advance(&mut driver, vec![done], vec![charge()]);
     story.lose_worker(worker);
     assert_eq!(story.status(&id), Status::Ready);
-    assert_eq!(story.live_run(&id).suspects.len(), 1);
+    assert_eq!(story.live_run(&id).worker_failures.suspects.len(), 1);
 }

@@ -99,7 +99,7 @@ impl Scene {
 
     /// Returns the fence of the run's driver, or an old fence if it has none.
     pub fn driver_fence(&self) -> Fence {
-        let drive = self.live_run().and_then(|run| run.drive);
+        let drive = self.live_run().and_then(|run| run.driver.lease);
         drive.map_or(OLD_FENCE, |drive| drive.fence)
     }
 
@@ -110,17 +110,19 @@ impl Scene {
         operations: Vec<OperationKind>,
     ) -> Advance {
         let run = self.live_run();
-        let last = run.as_ref().and_then(|run| run.last_advance.as_ref());
+        let last = run
+            .as_ref()
+            .and_then(|run| run.driver.last_advance.as_ref());
         let fence = self.driver_fence();
         let last = last.filter(|last| last.fence == fence);
         let mut driver = Driver {
             run: id(),
             fence,
             number: last.map_or(0, |last| last.number.0),
-            next_operation: run.as_ref().map_or(0, |run| run.next_operation.0),
+            next_operation: run.as_ref().map_or(0, |run| run.journal.next_operation.0),
             seen: run
                 .as_ref()
-                .and_then(|run| run.drive)
+                .and_then(|run| run.driver.lease)
                 .map_or(0, |drive| drive.delivery.0),
             grants: Vec::new(),
         };
@@ -143,7 +145,7 @@ impl Scene {
                 | End::TimedOut(_) => {}
             },
             Some(AnyRun::Live(run)) => {
-                if run.drive.is_some() && run.status() != Status::Running {
+                if run.driver.lease.is_some() && run.status() != Status::Running {
                     line += ", driven";
                 }
                 for open in views::open_operations(&run) {
@@ -158,14 +160,14 @@ impl Scene {
                     let word = views::undo_state(&run, undo);
                     write!(line, "; {} {word}{counts}", undo.undo).unwrap();
                 }
-                if !run.suspects.is_empty() {
-                    write!(line, "; {} died", run.suspects.len()).unwrap();
+                if !run.worker_failures.suspects.is_empty() {
+                    write!(line, "; {} died", run.worker_failures.suspects.len()).unwrap();
                 }
-                if run.open_children > 0 {
-                    write!(line, "; {} children", run.open_children).unwrap();
+                if run.children.open > 0 {
+                    write!(line, "; {} children", run.children.open).unwrap();
                 }
-                if run.buffered.0 > 0 {
-                    write!(line, "; {} buffered", run.buffered.0).unwrap();
+                if run.signals.buffered > 0 {
+                    write!(line, "; {} buffered", run.signals.buffered).unwrap();
                 }
                 line += &entities::describe(&run);
                 line += &overlaps::describe(&run);

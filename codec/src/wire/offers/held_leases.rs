@@ -60,7 +60,7 @@ impl HeldLeases {
     /// Whether the worker may still have the function of a run in memory.
     pub fn may_remember(&self, run: &Run) -> bool {
         let forgotten = self.forgotten.load(Ordering::Relaxed);
-        let last_advance = run.last_advance.as_ref();
+        let last_advance = run.driver.last_advance.as_ref();
         last_advance.is_some_and(|last| last.fence.number() > forgotten)
     }
 }

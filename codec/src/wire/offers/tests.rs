@@ -9,7 +9,7 @@ use holdfast_scheduler::{
     ids::{AdvanceNo, Name, StepKey},
     reply::{Advanced, End},
     rows::{MemRows, Rows},
-    values::run::{Mode, OpenKind, VersionRow},
+    values::run::{Mode, OpenKind, RunPart, VersionRow},
 };
 
 use super::*;
@@ -97,7 +97,7 @@ fn a_worker_that_attaches_again_is_told_to_stop_what_has_ended_in_the_meantime()
     };
     let stopped = |last_outcome: Option<AdvanceOutcome>| {
         let mut run = run_with_step(&id, live);
-        run.last_advance = last_outcome.map(|outcome| LastAdvance {
+        let last = last_outcome.map(|outcome| LastAdvance {
             fence: drive,
             number: AdvanceNo(1),
             reply: Advanced {
@@ -108,6 +108,7 @@ fn a_worker_that_attaches_again_is_told_to_stop_what_has_ended_in_the_meantime()
             },
             delivered: None,
         });
+        run.driver.forge(|driver| driver.last_advance = last);
         let mut rows = MemRows::default();
         rows.put(Key::Run(id.clone()), Row::Run(Arc::new(run)));
         let offers = Offers {

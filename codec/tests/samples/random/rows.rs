@@ -21,11 +21,14 @@ use holdfast_scheduler::{
         map::Map,
         request::{RequestInput, RequestNumbers, SettledRequest},
         run::{
-            Answer, BufferedSignal, CachedWorkflow, Call, CallNumbers, DriverLease,
-            EarlierGeneration, FailedStep, FinishedRun, FoldedJournal, KeptOperations, KeySource,
-            LastAdvance, LastFold, LostEntries, Mode, NumberedCall, NumberedSignal, OpenKind,
-            OpenOperation, PartitionRow, Question, Ramp, RestartData, ResumeState, Run, Session,
-            SignalNumbers, UnansweredStep, VersionRow, Workflow,
+            Answer, BufferedSignal, CachedWorkflow, Call, CallNumbers, Children, ChildrenFields,
+            Driver, DriverFields, DriverLease, EarlierGeneration, FailedStep, FinishedRun,
+            FoldedJournal, Inherited, InheritedFields, Journal, JournalFields, KeptOperations,
+            KeySource, LastAdvance, LastFold, LostEntries, Mode, NumberedCall, NumberedSignal,
+            OpenKind, OpenOperation, PartitionRow, Question, Ramp, Recent, RecentFields,
+            RestartData, ResumeState, Run, RunPart, Session, SignalCounts, SignalCountsFields,
+            SignalNumbers, StepFailures, StepFailuresFields, TimeLimit, TimeLimitFields,
+            UnansweredStep, VersionRow, WorkerFailures, WorkerFailuresFields, Workflow,
         },
         run_order::SerialPlace,
         step::{
@@ -445,59 +448,90 @@ impl Choices {
             digest: Digest(self.n64()),
             value_digest: self.maybe(|choices| Digest(choices.n64())),
             started: self.time(),
-            due: self.maybe(Self::time),
-            timeout: self.maybe(Self::span),
             mode: self.mode(),
-            ready_since: self.maybe(Self::time),
-            drive: self.maybe(Self::driver_lease),
-            newest_fence: self.maybe(Self::fence),
-            next_operation: self.operation_no(),
-            next_seq: Seq(self.n32()),
-            journal_bytes: self.n64(),
-            last_delivery: DeliveryNo(self.n32()),
             open: open.into_iter().collect(),
             maps: self.list(Self::map),
-            folded: self.folded_journal(),
             undos: self.list(Self::pending_undo),
-            last_advance: self.maybe(Self::last),
-            cached: self.maybe(Self::cached),
-            suspects: self.list(Self::process),
-            refused_by: self.list(Self::session),
-            diverged_at: self.maybe(|choices| Seq(choices.n32())),
-            lasting_signals: self.n32(),
-            stop_due: self.maybe(Self::time),
             open_input: self.maybe(Self::open_input).map(Box::new),
             merged_starts: self.n64(),
             open_requests: self.open_requests(),
-            failed_steps: self.list(Self::failed_step),
-            panics: self.n32(),
-            requests: self.list(Self::request),
-            reports: self.list(Self::fence),
-            buffered: (self.n32(), self.n64()),
-            answers: self.list(Self::answer),
             attributes: self.attributes(),
             warnings: self.list(Self::warning),
-            parent: self.maybe(Self::parent),
-            protocol: Protocol(self.n32()),
-            withdraws_dropped: self.flag(),
-            failure_rows: self.n32(),
-            kept: self.list(Self::kept_operations),
-            unanswered: self.list(Self::unanswered_step),
+            parent_span: self.maybe(Self::parent),
             parent_run: self.maybe(Self::parent_run),
-            open_children: self.n32(),
-            withdrawn_children: self.n32(),
-            has_undoable_children: self.flag(),
-            children_to_end: self.maybe(|choices| ChildrenToEnd {
-                since: choices.time(),
-                after: choices.maybe(|choices| (choices.time(), choices.run_id())),
-            }),
             order: self.order(),
             serial_place: self.maybe(|choices| SerialPlace {
                 ticket: (choices.n64(), choices.n32()),
                 is_first: choices.flag(),
             }),
             entity: self.maybe(Self::entity).map(Box::new),
+            time_limit: TimeLimit::from_stored(TimeLimitFields {
+                due: self.maybe(Self::time),
+                timeout: self.maybe(Self::span),
+                stop_due: self.maybe(Self::time),
+            }),
+            driver: self.driver_of_run(),
+            journal: self.journal_of_run(),
+            worker_failures: WorkerFailures::from_stored(WorkerFailuresFields {
+                suspects: self.list(Self::process),
+                refused_by: self.list(Self::session),
+                diverged_at: self.maybe(|choices| Seq(choices.n32())),
+                panics: self.n32(),
+            }),
+            signals: SignalCounts::from_stored(SignalCountsFields {
+                lasting: self.n32(),
+                buffered: self.n32(),
+                buffered_bytes: self.n64(),
+            }),
+            step_failures: StepFailures::from_stored(StepFailuresFields {
+                steps: self.list(Self::failed_step),
+                rows: self.n32(),
+            }),
+            recent: Recent::from_stored(RecentFields {
+                changes: self.list(Self::request),
+                reports: self.list(Self::fence),
+                answers: self.list(Self::answer),
+            }),
+            inherited: Inherited::from_stored(InheritedFields {
+                kept: self.list(Self::kept_operations),
+                unanswered: self.list(Self::unanswered_step),
+            }),
+            children: self.children_of_run(),
         }
+    }
+
+    fn driver_of_run(&mut self) -> Driver {
+        Driver::from_stored(DriverFields {
+            ready_since: self.maybe(Self::time),
+            lease: self.maybe(Self::driver_lease),
+            newest_fence: self.maybe(Self::fence),
+            last_advance: self.maybe(Self::last),
+            cached: self.maybe(Self::cached),
+        })
+    }
+
+    fn journal_of_run(&mut self) -> Journal {
+        Journal::from_stored(JournalFields {
+            next_operation: self.operation_no(),
+            next_seq: Seq(self.n32()),
+            bytes: self.n64(),
+            last_delivery: DeliveryNo(self.n32()),
+            folded: self.folded_journal(),
+            protocol: Protocol(self.n32()),
+            withdraws_dropped: self.flag(),
+        })
+    }
+
+    fn children_of_run(&mut self) -> Children {
+        Children::from_stored(ChildrenFields {
+            open: self.n32(),
+            withdrawn: self.n32(),
+            has_undoable: self.flag(),
+            to_end: self.maybe(|choices| ChildrenToEnd {
+                since: choices.time(),
+                after: choices.maybe(|choices| (choices.time(), choices.run_id())),
+            }),
+        })
     }
 
     fn driver_lease(&mut self) -> DriverLease {
@@ -738,7 +772,7 @@ impl Choices {
             answers: self.list(Self::answer),
             attributes: self.attributes(),
             warnings: self.list(Self::warning),
-            parent: self.maybe(Self::parent),
+            parent_span: self.maybe(Self::parent),
             parent_run: self.maybe(Self::parent_run),
             restart: self.maybe(|choices| RestartData {
                 undos: choices.list(Self::pending_undo),

@@ -328,7 +328,7 @@ impl Clients {
     /// the simulation finds them.
     pub fn resume_quarantined_runs(&mut self, nodes: &[Node]) {
         for run in self.find_runs(nodes).open {
-            let has_dead_workers = run.suspects.len() >= DEAD_WORKERS_MAX;
+            let has_dead_workers = run.worker_failures.suspects.len() >= DEAD_WORKERS_MAX;
             if matches!(run.mode, Mode::Quarantined { .. })
                 && has_dead_workers
                 && let Ok(number) = run.id.as_str().trim_start_matches('r').parse()

@@ -141,7 +141,7 @@ async fn complete_run(partition: &Partition, drive: &v1::Drive) -> bool {
     };
     let next_operation = partition.replica.look(|rows| {
         let run = SnapshotRows(rows).run(&id).ok().flatten();
-        run.map(|run| run.next_operation)
+        run.map(|run| run.journal.next_operation)
     });
     let Some(number) = next_operation else {
         return true;

@@ -404,7 +404,7 @@ impl Coverage {
             (None, Some(Row::Run(run))) if run.parent_run.is_some() && !run.is_ending() => {
                 self.reach(Milestone::ChildStarted);
             }
-            (Some(_), Some(Row::Run(run))) if run.children_to_end.is_some() => {
+            (Some(_), Some(Row::Run(run))) if run.children.to_end.is_some() => {
                 self.reach(Milestone::ChildrenEnd);
             }
             (_, Some(Row::Journal(row)))

@@ -184,7 +184,7 @@ impl Generator {
 
     /// Completes all leased work of a run, and its workflow function once no step is open.
     pub(super) fn complete_work(&mut self, run: &Run) -> Result<(), Violation> {
-        if let (Some(drive), Some(number)) = (run.drive, next_advance(run)) {
+        if let (Some(drive), Some(number)) = (run.driver.lease, next_advance(run)) {
             let local = run.steps().filter(|(_, step)| step.is_local());
             let results = local.filter_map(|(operation, step)| {
                 Some(done(operation, step.attempts.lease()?.fence))

@@ -594,8 +594,8 @@ fn check_savepoint(entry: &Observation<'_>) -> Result<(), Violation> {
             (Key::Run(_), Some(Row::Run(before)), Some(Row::Run(after))) => {
                 let mut expected = (**before).clone();
                 expected.mode = after.mode.clone();
-                expected.drive = None;
-                expected.refused_by.clear();
+                expected.driver.end_lease();
+                expected.worker_failures.forget_refusals();
                 require!(
                     expected == **after && after.status() == Status::Quarantined,
                     "savepoint",

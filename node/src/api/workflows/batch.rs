@@ -44,7 +44,7 @@ impl Batch {
             first.guards_state = !target.accept.fields;
             first.compares_values = !target.accept.values;
             if target.accept.outcomes {
-                first.outcomes_accepted_below = run.next_operation.0;
+                first.outcomes_accepted_below = run.journal.next_operation.0;
             }
         }
         let sizes = drives.iter().map(large::restored_size_of_drive);

@@ -290,7 +290,7 @@ async fn move_run(
         run: run.id.clone(),
         version: target.to.version,
         generation: run.generation,
-        journal_rows: run.next_seq,
+        journal_rows: run.journal.next_seq,
         request: request.cloned(),
         option: target.option,
     });

@@ -42,7 +42,7 @@ fn check(
     advance: &Advance,
     level: FeatureLevel,
 ) -> Result<(), Rejected> {
-    let last = run.last_advance.as_ref();
+    let last = run.driver.last_advance.as_ref();
     let last = last.filter(|last| last.fence == advance.fence);
     let expected = last.map_or(1, |last| last.number.0 + 1);
     if advance.number.0 != expected {
@@ -72,7 +72,7 @@ fn check(
             check_receive(names)?;
         }
     }
-    let mut next = run.next_operation;
+    let mut next = run.journal.next_operation;
     for operation in &advance.operations {
         if operation.number != next {
             let number = operation.number;
@@ -86,7 +86,7 @@ fn check(
         }
         next = operation.next_number();
     }
-    let has_numbers = next < OperationNo(u32::MAX) && run.next_seq < LAST_ROW;
+    let has_numbers = next < OperationNo(u32::MAX) && run.journal.next_seq < LAST_ROW;
     let continues = advance
         .operations
         .iter()

@@ -16,17 +16,19 @@ pub(super) fn unseen_deliveries<R: Rows>(
     run: &mut Run,
     seen: DeliveryNo,
 ) -> Result<Vec<JournalRow>, Fault> {
-    let Some(drive) = &mut run.drive else {
+    let Some(drive) = run.driver.lease else {
         return Ok(Vec::new());
     };
-    drive.seen = seen;
     if drive.delivery <= seen {
-        drive.unseen_from = run.next_seq;
+        run.driver.confirm(seen, run.journal.next_seq);
         return Ok(Vec::new());
     }
-    let rows = drive.unseen_from.0..run.next_seq.0;
+    let rows = drive.unseen_from.0..run.journal.next_seq.0;
     let deliveries = read_deliveries(context, (&run.id, run.generation), rows, seen)?;
-    drive.unseen_from = deliveries.first().map_or(run.next_seq, |row| row.seq);
+    let unseen_from = deliveries
+        .first()
+        .map_or(run.journal.next_seq, |row| row.seq);
+    run.driver.confirm(seen, unseen_from);
     Ok(deliveries)
 }
 

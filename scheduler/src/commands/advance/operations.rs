@@ -64,7 +64,7 @@ pub(super) fn accept<R: Rows>(
             changes.quarantine = Some(reason);
             break;
         }
-        run.next_operation = operation.next_number();
+        run.journal.accept(operation);
         let recorded = recorded(operation.clone(), context.level);
         changes.accepted_operations.push(recorded);
         let outcome = accept_one(context, run, operation, changes)?;
@@ -158,7 +158,7 @@ fn open_step<R: Rows>(
     operation: &Operation,
     spec: &StepSpec,
 ) -> Result<Option<Outcome>, Fault> {
-    let input_seq = run.next_seq; // the journal row of this Advance
+    let input_seq = run.journal.next_seq; // the journal row of this Advance
     let occurrence = Occurrence::Step(operation.key.occurrence);
     let step = Step {
         key: named_keys::of_step(context, run, spec, occurrence)?,
@@ -166,7 +166,7 @@ fn open_step<R: Rows>(
     };
     let kind = OpenKind::Step(Arc::new(step));
     run.add_open_operation(operation.number, operation.key.clone(), kind);
-    if run.keep_key(operation) && matches!(spec.certainty, Certainty::Reconcile(_)) {
+    if run.inherited.keep_key(operation) && matches!(spec.certainty, Certainty::Reconcile(_)) {
         // It may have happened before the restart.
         remember_undo(run, operation.number);
         if let Some(step) = run.step_mut(operation.number) {

@@ -46,7 +46,7 @@ pub(super) fn withdraw<R: Rows>(
         if let Some(undo) = run.undo_mut(*operation) {
             undo.withdrawn = true;
         }
-        if run.has_undoable_children
+        if run.children.has_undoable
             && let Some(child) = reopen(context, run, *operation)?
         {
             undo_child(context, child)?;
@@ -118,7 +118,7 @@ fn return_signals<R: Rows>(
     changes: &mut Changes,
 ) -> Result<(), Fault> {
     let mut received = ReceivedSignals::of(waits);
-    let first = Key::Journal(run.id.clone(), run.generation, run.folded.first_row);
+    let first = Key::Journal(run.id.clone(), run.generation, run.journal.folded.first_row);
     let journal = KeyRange::starting_at(first, PrefixDepth::Two);
     context.scan(&journal, &mut |_, row| {
         let Row::Journal(row) = row else { return false };

@@ -117,7 +117,7 @@ pub fn store_whole<R: Rows>(
 /// Reserves the run for workers that can receive this payload.
 pub fn require_protocol(run: &mut Run, payload: &[u8], level: FeatureLevel) {
     if level >= levels::LARGE_PAYLOADS && PayloadId::parse(payload).is_some() {
-        run.protocol = run.protocol.max(large_payload::PROTOCOL);
+        run.journal.require(large_payload::PROTOCOL);
     }
 }
 

@@ -28,14 +28,16 @@ pub fn record_refusal<R: Rows>(
 ) -> Result<(), Fault> {
     let row = context.append_journal(run, |row| row.note = Some(difference.clone()));
     if context.level >= levels::REFUSED_RUNS_QUARANTINED {
-        run.diverged_at = Some(row.seq);
+        run.worker_failures.note_divergence(row.seq);
     }
     if let Some(drive) = run
-        .drive
+        .driver
+        .lease
         .filter(|_| context.level >= levels::DIVERGED_RUNS_MOVE)
     {
-        run.refused_by.push(drive.session);
-        if run.refused_by.len() < REFUSALS_MAX && !is_refused_by_all(context, run)? {
+        run.worker_failures.add_refusal(drive.session);
+        if run.worker_failures.refused_by.len() < REFUSALS_MAX && !is_refused_by_all(context, run)?
+        {
             return Ok(());
         }
     }
@@ -48,7 +50,7 @@ pub fn quarantine_if_refused<R: Rows>(
     context: &ApplyContext<'_, R>,
     run: &mut Run,
 ) -> Result<bool, Fault> {
-    let was_refused = !run.refused_by.is_empty() && run.status() == Status::Ready;
+    let was_refused = !run.worker_failures.refused_by.is_empty() && run.status() == Status::Ready;
     if !was_refused || context.level < levels::REFUSED_RUNS_QUARANTINED {
         return Ok(false);
     }
@@ -56,7 +58,7 @@ pub fn quarantine_if_refused<R: Rows>(
     if serving_sessions(context, run)?.is_empty() || !is_refused_by_all(context, run)? {
         return Ok(false);
     }
-    let row = match run.diverged_at {
+    let row = match run.worker_failures.diverged_at {
         Some(seq) => context.journal_row(&run.id, run.generation, seq)?,
         None => None,
     };
@@ -104,14 +106,17 @@ pub fn resume_for<R: Rows>(
         let Some(run) = context.run(&id)? else {
             continue;
         };
-        if session.can_take(&run.driver_needs()) && !run.refused_by.contains(&session.id) {
+        if session.can_take(&run.driver_needs())
+            && !run.worker_failures.refused_by.contains(&session.id)
+        {
             let mut run = Arc::unwrap_or_clone(run);
-            let (refused_by, suspects) = (run.refused_by.clone(), run.suspects.clone());
-            resume_run(context, &mut run, "another worker has connected")?;
-            run.refused_by = refused_by;
-            if context.level >= levels::SUSPECTS_OUTLAST_NEW_CODE {
-                run.suspects = suspects; // otherwise the run could kill one fitting worker after the other
+            let mut failures = run.worker_failures.clone();
+            failures.forget_panics();
+            if context.level < levels::SUSPECTS_OUTLAST_NEW_CODE {
+                failures.forget_suspects();
             }
+            resume_run(context, &mut run, "another worker has connected")?;
+            run.worker_failures = failures; // otherwise the run could kill one fitting worker after the other
             store_or_finish(context, run)?;
         }
     }
@@ -120,14 +125,16 @@ pub fn resume_for<R: Rows>(
 
 /// The run keeps its refusals, so that it resumes by itself for another worker.
 fn quarantine(run: &mut Run, evidence: String) {
-    let refused_by = std::mem::take(&mut run.refused_by);
+    let failures = run.worker_failures.clone();
     run.quarantine(evidence);
-    run.refused_by = refused_by;
+    run.worker_failures = failures;
 }
 
 fn is_refused_by_all(rows: &impl ReadRows, run: &Run) -> Result<bool, Fault> {
     let sessions = serving_sessions(rows, run)?;
-    Ok(sessions.iter().all(|id| run.refused_by.contains(id)))
+    Ok(sessions
+        .iter()
+        .all(|id| run.worker_failures.refused_by.contains(id)))
 }
 
 /// The sessions that have registered the version of a run, and can replay its journal's protocol.

@@ -8,7 +8,6 @@ use crate::{
         runs::change_run::change_once,
     },
     entry::{MoveOption, MoveRun},
-    ids::OperationNo,
     levels,
     reply::{Rejected, Reply},
     rows::{Fault, Rows, TypedRows},
@@ -45,7 +44,8 @@ fn move_run<R: Rows>(
         return Ok(Rejected::NotNow { run, status, why }.into());
     }
     if option == Some(MoveOption::AtFold) {
-        run.folded.next_version = Some(version.version).filter(|next| *next != run.version);
+        let next = Some(version.version).filter(|next| *next != run.version);
+        run.journal.plan_move(next);
     } else {
         move_now(context, &mut run, &version, option)?;
     }
@@ -60,17 +60,16 @@ fn move_now<R: Rows>(
     version: &VersionRow,
     option: Option<MoveOption>,
 ) -> Result<(), Fault> {
-    if run.drive.is_some() {
+    if run.driver.lease.is_some() {
         lose_driver_lease(context, run, "the run moves to another version")?;
     }
     if run.version != version.version {
-        run.folded.next_version = None;
-        run.folded.outcomes_accepted_below = OperationNo(0);
+        run.journal.leave_version();
     }
     if option == Some(MoveOption::AcceptOutcomes) {
-        run.folded.outcomes_accepted_below = run.next_operation;
+        run.journal.accept_other_outcomes();
     }
-    run.folded.guards_state = false; // the replay has checked it
+    run.journal.note_checked_state(); // the replay has checked it
     let accepted = option.map_or(String::new(), |option| format!(", {}", option.words()));
     let note = format!(
         "moved from v{} to v{}{accepted}",
@@ -92,9 +91,9 @@ pub fn pin<R: Rows>(
 ) {
     run.version = version.version;
     run.queue = version.queue.clone();
-    run.cached = None; // the worker that keeps the function in memory has the old code
+    run.driver.forget_cached(); // the worker that keeps the function in memory has the old code
     if context.level >= levels::MOVE_FORGETS_REFUSALS {
-        run.refused_by.clear(); // the same workers may have other code for this version
+        run.worker_failures.forget_refusals(); // the same workers may have other code for this version
     }
     context.append_journal(run, |row| row.note = Some(note));
     check_limits_again(context, run); // the other version may have the workers that its steps lacked
@@ -120,9 +119,9 @@ fn why_not_now(
     if run.entity.is_none() && version.entity.is_some() {
         return Some("it can become an entity only at a fold; move it with `--at-fold`");
     }
-    if (run.generation, run.next_seq) != (command.generation, command.journal_rows) {
+    if (run.generation, run.journal.next_seq) != (command.generation, command.journal_rows) {
         return Some("it has continued since its journal was replayed; repeat the move");
     }
-    let is_busy = run.drive.is_some() && run.local_steps_in_flight() > 0;
+    let is_busy = run.driver.lease.is_some() && run.local_steps_in_flight() > 0;
     is_busy.then_some("a worker is running its steps; repeat the move when they are done")
 }

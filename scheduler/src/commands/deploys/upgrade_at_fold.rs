@@ -6,7 +6,6 @@ use crate::{
     apply_context::ApplyContext,
     commands::{deploys::move_run::pin, entities, starts::start::version_for},
     entry::{Advance, Warning},
-    ids::Protocol,
     levels,
     rows::{Fault, Rows, TypedRows},
     values::run::Run,
@@ -23,7 +22,7 @@ pub fn upgrade<R: Rows>(
     if context.level < levels::UPGRADE_AT_FOLD {
         return Ok(());
     }
-    let version = match run.folded.next_version.take() {
+    let version = match run.journal.take_planned_move() {
         Some(number) => {
             let version = context.version(&run.workflow, number)?;
             if version.is_none() {
@@ -38,14 +37,14 @@ pub fn upgrade<R: Rows>(
     let Some(version) = version.filter(|version| version.version != run.version) else {
         return Ok(());
     };
-    if version.entity.is_some() && run.open_children > 0 {
+    if version.entity.is_some() && run.children.open > 0 {
         // The end of the first request would cancel them.
         let reason = "the run becomes an entity at its first fold without open child runs";
         run.add_warnings(&[Warning::new(
             &format!("move to v{}", version.version),
             reason,
         )]);
-        run.folded.next_version = Some(version.version);
+        run.journal.plan_move(Some(version.version));
         return Ok(());
     }
     let note = format!(
@@ -53,12 +52,6 @@ pub fn upgrade<R: Rows>(
         run.version, version.version
     );
     pin(context, run, &version, note);
-    guard_state(run);
+    run.journal.guard_state();
     entities::versions::hand_over(context, run, &version, state)
-}
-
-/// Lets only code continue the run that reads all fields of its state. Workers with an older protocol do not check that.
-pub fn guard_state(run: &mut Run) {
-    run.folded.guards_state = true;
-    run.protocol = run.protocol.max(Protocol::ENTITIES);
 }

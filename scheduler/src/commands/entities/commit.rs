@@ -239,7 +239,7 @@ fn settle<R: Rows>(
         *call += 1;
         let source = KeySource {
             named: Some(key),
-            ..KeySource::numbered(run.generation, run.next_operation)
+            ..KeySource::numbered(run.generation, run.journal.next_operation)
         };
         outgoing::send(context, run, step, source, parent)?;
     }
@@ -278,7 +278,8 @@ fn judge<R: Rows>(
     if run.open_requests.is_queued(number) {
         refusal.is_mistake = is_mistake(&refusal.code);
         refusal.refused_by = run
-            .drive
+            .driver
+            .lease
             .map(|drive| drive.session)
             .filter(|_| refusal.is_mistake);
     } else if context.level >= levels::DEAD_LETTERS {
@@ -320,7 +321,7 @@ pub(super) fn refuse<R: Rows>(
     };
     settle(context, run, number, &request)?;
     let operation = Operation {
-        number: run.next_operation,
+        number: run.journal.next_operation,
         key: StepKey {
             scope: "".into(),
             name: "end".into(),
@@ -332,7 +333,7 @@ pub(super) fn refuse<R: Rows>(
             ..Commit::default()
         })),
     };
-    run.next_operation = operation.next_number();
+    run.journal.accept(&operation);
     context.append_journal(run, |row| row.operations = vec![operation]);
     Ok(())
 }

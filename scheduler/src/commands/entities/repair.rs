@@ -116,13 +116,13 @@ fn continue_repaired<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     mut run: Run,
 ) -> Result<Reply, Fault> {
-    if run.drive.is_some() {
+    if run.driver.lease.is_some() {
         lose_driver_lease(context, &mut run, "the entity was repaired")?;
     }
     if matches!(run.mode, Mode::Quarantined { .. }) {
         run.resume(context.now);
     }
-    run.forget_failures_of_workers();
+    run.worker_failures.forget_all();
     begin_journal(context, &mut run)?;
     prepare_next(context, &mut run)?;
     change_run::store(context, run)

@@ -44,12 +44,12 @@ pub fn take_current<R: Rows>(
     if current.version == run.version {
         return Ok(());
     }
-    if run.drive.is_some() {
+    if run.driver.lease.is_some() {
         lose_driver_lease(context, run, "the entity takes another version")?;
     }
     run.version = current.version;
     run.queue = current.queue.clone();
-    run.forget_failures_of_workers();
+    run.worker_failures.forget_all();
     for request in &mut run.open_requests.list {
         request.postponed_until = None;
     }
@@ -70,7 +70,7 @@ pub fn hand_over<R: Rows>(
     if run.entity.is_none() {
         return Ok(());
     }
-    entity_of(run).next_cut = run.folded.first_row;
+    entity_of(run).next_cut = run.journal.folded.first_row;
     state::change(context, run, &StateChange::Whole(folded.clone()))
 }
 

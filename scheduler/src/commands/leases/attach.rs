@@ -241,7 +241,7 @@ fn clear_suspicion<R: Rows>(
     for id in runs {
         if let Some(run) = context.run(&id)? {
             let mut run = Arc::unwrap_or_clone(run);
-            run.suspects.retain(|suspect| suspect != process);
+            run.worker_failures.forget_suspect(process);
             context.store_run(run);
         }
     }

@@ -258,7 +258,7 @@ fn remember_failed_lease(run: &mut Run, work: &Work) {
 
 /// The driver may have no local step left, and the leader has to watch it again.
 fn emit_drive_advanced<R: Rows>(context: &mut ApplyContext<'_, R>, run: &Run) {
-    if let Some(drive) = run.drive {
+    if let Some(drive) = run.driver.lease {
         context.emit(Effect::DriveAdvanced {
             run: run.id.clone(),
             fence: drive.fence,
@@ -276,7 +276,7 @@ fn expire_drive<R: Rows>(
     let Some(run) = context.run(id)? else {
         return Ok(Reply::NothingToDo);
     };
-    let Some(drive) = run.drive.filter(|drive| drive.fence == fence) else {
+    let Some(drive) = run.driver.lease.filter(|drive| drive.fence == fence) else {
         return Ok(Reply::NothingToDo);
     };
     if run.local_steps_in_flight() > 0 {

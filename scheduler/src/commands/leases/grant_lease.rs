@@ -23,12 +23,12 @@ use crate::{
     },
     effect::Effect,
     entry::{GrantLease, Work},
-    ids::{DeliveryNo, Fence, OperationNo, Protocol, Seq, SessionId, Version},
+    ids::{Fence, OperationNo, SessionId, Version},
     levels,
     reply::{Reply, StepGrant},
     rows::{Fault, Rows, TypedRows},
     values::{
-        run::{DriverLease, KeySource, Run},
+        run::{KeySource, Run},
         step::{PendingUndo, Phase, Step},
     },
 };
@@ -56,8 +56,8 @@ pub fn apply<R: Rows>(
     let run = Arc::make_mut(&mut row);
     match &command.work {
         Work::Run(_) => {
-            if run.newest_fence.is_none() {
-                run.withdraws_dropped = session.protocol >= Protocol::WITHDRAWS_DROPPED;
+            if run.driver.newest_fence.is_none() {
+                run.journal.note_first_driver(session.protocol);
             }
             if run.queue != session.queue && context.level >= levels::QUEUE_OF_LAST_DRIVER {
                 run.queue = session.queue.clone();
@@ -76,7 +76,11 @@ pub fn apply<R: Rows>(
                 context.store_run(row);
                 return Ok(Reply::NothingToDo); // the leader returns the credit
             }
-            let driver = run.drive.filter(|_| is_local).map(|drive| drive.fence);
+            let driver = run
+                .driver
+                .lease
+                .filter(|_| is_local)
+                .map(|drive| drive.fence);
             let grant = grant_step_lease(context, run, *operation, command.session);
             announce(context, command, grant, driver);
         }
@@ -127,21 +131,8 @@ fn grant_driver_lease<R: Rows>(
     command: &GrantLease,
 ) -> Result<(), Fault> {
     let fence = context.next_fence();
-    // Any other session replays the run from the start. The cache is used once: the next Advance
-    // changes the journal.
-    let cached = run.cached.take();
-    let cached = cached.filter(|cached| cached.session == command.session);
-    run.drive = Some(DriverLease {
-        session: command.session,
-        fence,
-        since: context.now,
-        delivery: DeliveryNo(0),
-        seen: DeliveryNo(0),
-        unseen_from: run.next_seq,
-        shown_from: cached.map_or(Seq(0), |cached| cached.shown_from),
-    });
-    run.newest_fence = Some(fence);
-    run.ready_since = None;
+    run.driver
+        .grant(command.session, fence, context.now, run.journal.next_seq);
     let grants = grant_local_step_leases(context, run, command.session, command.free_slots)?;
     emit_granted(context, command, fence, grants, None);
     Ok(())

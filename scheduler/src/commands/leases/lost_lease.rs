@@ -133,7 +133,7 @@ pub fn lose_driver_lease<R: Rows>(
     run: &mut Run,
     why: &'static str,
 ) -> Result<(), Fault> {
-    run.drive = None;
+    run.driver.end_lease();
     lose_local_step_leases(context, run, why)?;
     if !run.is_ending() {
         run.wake(context.now);
@@ -148,7 +148,7 @@ pub fn lose_local_step_leases<R: Rows>(
     run: &mut Run,
     why: &'static str,
 ) -> Result<(), Fault> {
-    if run.drive.is_some() {
+    if run.driver.lease.is_some() {
         return Ok(());
     }
     for (operation, lease) in local_step_leases(run) {
@@ -178,11 +178,14 @@ pub fn record_lost_worker<R: Rows>(
     run: &mut Run,
     process: &ProcessId,
 ) {
-    if !run.suspects.contains(process) {
-        run.suspects.push(process.clone());
-    }
-    if run.suspects.len() >= LOSSES_BEFORE_QUARANTINE {
-        let lost: Vec<&str> = run.suspects.iter().map(ProcessId::as_str).collect();
+    run.worker_failures.suspect(process);
+    if run.worker_failures.suspects.len() >= LOSSES_BEFORE_QUARANTINE {
+        let lost: Vec<&str> = run
+            .worker_failures
+            .suspects
+            .iter()
+            .map(ProcessId::as_str)
+            .collect();
         let (count, lost) = (lost.len(), lost.join(", "));
         let evidence = if context.level >= levels::LOST_WORKERS_REWORDED {
             format!("{count} {LOST_WORKERS}: {lost}")

@@ -93,7 +93,8 @@ fn return_drive<R: Rows>(
     fence: Fence,
 ) -> Result<Reply, Fault> {
     let run = context.run(id)?;
-    let Some(run) = run.filter(|run| run.drive.is_some_and(|drive| drive.fence == fence)) else {
+    let Some(run) = run.filter(|run| run.driver.lease.is_some_and(|drive| drive.fence == fence))
+    else {
         return Ok(Reply::NothingToDo);
     };
     let mut run = Arc::unwrap_or_clone(run);
@@ -110,7 +111,7 @@ fn return_drive<R: Rows>(
 /// Whether this step belonged to the driver of a quarantined run. That driver had to stop, so its worker has dropped the
 /// result, and does not know any more that the step had begun.
 fn has_lost_driver(run: &Run, operation: OperationNo) -> bool {
-    run.drive.is_none() && run.step(operation).is_some_and(Step::is_local)
+    run.driver.lease.is_none() && run.step(operation).is_some_and(Step::is_local)
 }
 
 fn return_step<R: Rows>(

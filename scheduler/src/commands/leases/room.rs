@@ -102,7 +102,7 @@ pub fn places_of(indexes: &MemoryIndexes, session: SessionId) -> Places {
 
 /// Whether the driver of a run executes nothing, because its steps have found no room.
 pub fn waits_for_room<R: Rows>(context: &ApplyContext<'_, R>, run: &Run) -> Result<bool, Fault> {
-    match run.drive {
+    match run.driver.lease {
         Some(drive) if run.driver_waits_for_grant() => has_capacity(context, drive.session),
         Some(_) | None => Ok(false),
     }
@@ -113,7 +113,7 @@ pub fn release_paused_run<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
 ) -> Result<(), Fault> {
-    if let Some(drive) = run.drive
+    if let Some(drive) = run.driver.lease
         && run.is_paused_or_quarantined()
         && waits_for_room(context, run)?
     {
@@ -144,7 +144,7 @@ pub fn for_driver<R: Rows>(
     // The indexes have the run as it was before this command.
     let stored = context
         .run(&run.id)?
-        .filter(|stored| stored.drive.is_some());
+        .filter(|stored| stored.driver.lease.is_some());
     let was_in_flight = stored
         .as_ref()
         .map_or(0, |stored| stored.local_steps_in_flight());

@@ -41,7 +41,7 @@ pub fn schedule_step<R: Rows>(
     let may_pass_now = run
         .step(operation)
         .is_some_and(|step| step.is_local() && step.is_limited());
-    let Some(drive) = run.drive.filter(|_| may_pass_now) else {
+    let Some(drive) = run.driver.lease.filter(|_| may_pass_now) else {
         return Ok(());
     };
     if room::has_capacity(context, drive.session)? {

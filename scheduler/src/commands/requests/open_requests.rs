@@ -123,7 +123,7 @@ pub fn reply<R: Rows>(
     let Some(record) = record.filter(|record| record.outcome.is_none()) else {
         return Ok(());
     };
-    run.forget_failures_of_workers(); // an entity may have no steps
+    run.worker_failures.forget_all(); // an entity may have no steps
     settle(context, run, record.number, outcome_of(reply))
 }
 

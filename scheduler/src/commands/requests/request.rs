@@ -301,7 +301,7 @@ fn may_have_new_names<R: Rows>(context: &ApplyContext<'_, R>, run: &Run) -> Resu
     if context.level < levels::RECEIVES_FOLLOW_CODE || !run.is_live() || !run.is_receiving() {
         return Ok(false);
     }
-    let Some(cached) = run.cached else {
+    let Some(cached) = run.driver.cached else {
         return Ok(true);
     };
     Ok(context

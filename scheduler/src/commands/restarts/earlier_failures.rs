@@ -66,7 +66,7 @@ pub fn first_failure<R: ReadRows + ?Sized>(
     run: &AnyRun,
 ) -> Result<Option<FirstFailure>, Fault> {
     let row = match run {
-        AnyRun::Live(run) => first_note(rows, (&run.id, run.generation), &run.kept)?,
+        AnyRun::Live(run) => first_note(rows, (&run.id, run.generation), &run.inherited.kept)?,
         AnyRun::Final(run) => first_note(rows, (&run.id, run.generation), run.kept_operations())?,
     };
     Ok(row.and_then(|row| {

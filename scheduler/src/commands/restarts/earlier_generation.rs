@@ -71,7 +71,7 @@ pub fn replace<R: Rows>(
         return Ok(());
     }
     let older = before(context, &ended.id, ended.generation)?;
-    let begins_empty = run.kept.is_empty();
+    let begins_empty = run.inherited.kept.is_empty();
     let has_state = older
         .as_ref()
         .is_some_and(|older| older.run.last_fold().is_some());

@@ -32,7 +32,7 @@ use crate::{
     serial_queue,
     values::{
         child::ParentRun,
-        run::{FinishedRun, KeptOperations, OpenKind, Run, VersionRow},
+        run::{FinishedRun, Inherited, KeptOperations, OpenKind, Run, TimeLimit, VersionRow},
     },
     views,
 };
@@ -118,11 +118,10 @@ fn restart<R: Rows>(
     let mut run = Run {
         digest: earlier.digest,
         value_digest: earlier.value_digest,
-        due: earlier.timeout.map(|timeout| now.after(timeout)),
-        timeout: earlier.timeout,
+        time_limit: TimeLimit::new(earlier.timeout, now),
         attributes: earlier.attributes.clone(),
         warnings: warnings.cloned().collect(),
-        parent: earlier.parent,
+        parent_span: earlier.parent_span,
         parent_run: earlier.parent_run.clone().map(ParentRun::into_detached),
         order: earlier.order.clone(),
         merged_starts: ended.merged_starts,
@@ -139,7 +138,7 @@ fn restart<R: Rows>(
     earlier_failures::note(context, &mut run, &earlier, copied_rows)?;
     store_part::require_protocol(&mut run, &input, context.level);
     if run.order.collects() {
-        run.protocol = run.protocol.max(Protocol::COLLECTED_ITEMS);
+        run.journal.require(Protocol::COLLECTED_ITEMS);
     }
     let input_key = Key::Input(run.id.clone(), generation);
     context.put(input_key, Row::Bytes(input));
@@ -160,11 +159,12 @@ fn keep_steps<R: Rows>(
         repair,
     } = kept;
     let next = journal.next_operation;
-    run.next_operation = next;
-    run.answers = earlier.answers.clone();
-    run.has_undoable_children = !journal.completed_children.is_empty();
-    run.protocol = data.protocol;
-    run.kept = kept_operations(earlier.generation, &data.kept, next);
+    run.journal.keep_operations(next, data.protocol);
+    run.recent.inherit_answers(earlier);
+    run.children
+        .set_undoable(!journal.completed_children.is_empty());
+    let kept = kept_operations(earlier.generation, &data.kept, next);
+    run.inherited = Inherited::new(kept, Vec::new());
     run.undos = data.undos;
     run.undos.retain(|undo| journal.keeps(undo.operation));
     fold::continue_from(run, earlier, &journal);
@@ -181,9 +181,9 @@ fn keep_steps<R: Rows>(
     let mut note = Some(match repair {
         None => format!("restarted from entry {next}, with the results before it"),
         Some(repair) => {
-            run.kept = with_new_keys(&run.kept, &repair.refused_items, run.generation);
+            let kept = with_new_keys(&run.inherited.kept, &repair.refused_items, run.generation);
+            run.inherited = Inherited::new(kept, repair.unanswered);
             run.maps = repair.maps;
-            run.unanswered = repair.unanswered;
             "restarted from what had failed, with the results that do not follow from it".to_owned()
         }
     });
@@ -252,16 +252,15 @@ fn with_new_keys(
 
 fn copy_row<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run, row: JournalRow) {
     // Only undos need the rows before a fold.
-    if row.seq >= run.folded.first_row {
+    if row.seq >= run.journal.folded.first_row {
         for operation in &row.operations {
             if let OperationKind::Publish { view, value } = &operation.kind {
                 let key = Key::View(run.id.clone(), view.clone());
                 context.put(key, Row::Bytes(value.clone()));
             }
         }
-        run.journal_bytes += large_payload::replayed_bytes(&row);
     }
-    run.next_seq = Seq(row.seq.0 + 1);
+    run.journal.copy(&row);
     let key = Key::Journal(run.id.clone(), run.generation, row.seq);
     context.put(key, Row::Journal(Arc::new(row)));
 }

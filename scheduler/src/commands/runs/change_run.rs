@@ -21,10 +21,7 @@ use crate::{
         requests::outgoing,
         runs::{
             completed_children,
-            ending::{
-                begin_ending, cancel_function, close_step, end_children_next, finish,
-                store_or_finish,
-            },
+            ending::{begin_ending, cancel_function, close_step, finish, store_or_finish},
         },
         steps::named_keys,
     },
@@ -70,11 +67,11 @@ pub fn change_once<R: Rows>(
     };
     let mut run = Arc::unwrap_or_clone(run);
     if let Some(request) = call.request() {
-        if run.remembers_request(request) {
+        if run.recent.changes.contains(request) {
             return Ok(Reply::Changed(run.status()));
         }
         if run_remembers_calls {
-            run.remember_request(request);
+            run.recent.add_change(request);
         }
     }
     let generation = (run.generation, run.version);
@@ -225,12 +222,12 @@ pub fn terminate_run<R: Rows>(
         close_step(context, &mut run, operation)?;
     }
     keep_place_of_undo(context, &run)?;
-    run.drive = None;
+    run.driver.end_lease();
     let end = match run.planned_end() {
         Some(first @ End::Terminated { .. }) => first.clone(),
         _ => End::Terminated { reason, not_undone },
     };
-    if run.open_children == 0 {
+    if run.children.open == 0 {
         return finish(context, run, end);
     }
     let undos = run.undos.iter_mut();
@@ -238,8 +235,8 @@ pub fn terminate_run<R: Rows>(
         attempts.schedule(context.now); // none of them continues, but a restart has to know that they had begun
     }
     run.mode = Mode::Undoing { end };
-    run.ready_since = None;
-    end_children_next(context, &mut run);
+    run.driver.stop_waiting();
+    run.children.end_all(context.now);
     context.store_run(run);
     Ok(())
 }

@@ -35,7 +35,7 @@ use crate::{
             ChildRefusal, ChildStart, ChildrenToEnd, IdUse, ParentRun, decide_start, is_repaired,
             reason_for_children, reason_for_withdrawn, result_for_parent,
         },
-        run::{OpenKind, Run, VersionRow},
+        run::{OpenKind, Run, TimeLimit, VersionRow},
         run_order::RunOrder,
         step::truncated,
         warning::Warning,
@@ -82,9 +82,8 @@ pub fn start_child<R: Rows>(
     }
     let mut child = Run {
         digest: operation.digest,
-        parent: spec.parent,
-        timeout: spec.timeout,
-        due: spec.timeout.map(|timeout| context.now.after(timeout)),
+        parent_span: spec.parent,
+        time_limit: TimeLimit::new(spec.timeout, context.now),
         parent_run: Some(ParentRun::new(parent, operation.number, spec.detached)),
         order: RunOrder {
             serial_key: None, // with that of its parent, both would wait for each other
@@ -114,7 +113,7 @@ pub fn start_child<R: Rows>(
     if spec.detached {
         return Ok(Some(started()));
     }
-    parent.open_children += 1;
+    parent.children.add_open();
     Ok(None)
 }
 
@@ -134,7 +133,9 @@ fn adopt<R: Rows>(
         store_part::require_protocol(parent, output, context.level);
     }
     let link = ParentRun::new(parent, operation.number, false);
-    parent.has_undoable_children |= keep_repaired(context, Arc::unwrap_or_clone(child), link)?;
+    if keep_repaired(context, Arc::unwrap_or_clone(child), link)? {
+        parent.children.set_undoable(true);
+    }
     Ok(Some(outcome))
 }
 
@@ -198,14 +199,12 @@ pub fn deliver_result_to_parent<R: Rows>(
         return Ok(()); // only for detached children
     };
     let mut parent = Arc::unwrap_or_clone(parent);
-    parent.open_children = parent.open_children.saturating_sub(1);
+    parent.children.end_one(link.withdrawn.is_some());
     let ended = context.finished(child)?;
-    parent.has_undoable_children |= ended.is_some_and(|ended| ended.kept_for_parent);
-    if parent.open_children == 0 {
-        parent.children_to_end = None;
+    if ended.is_some_and(|ended| ended.kept_for_parent) {
+        parent.children.set_undoable(true);
     }
     if link.withdrawn.is_some() {
-        parent.withdrawn_children = parent.withdrawn_children.saturating_sub(1);
         if parent.is_live() && parent.awaits_nothing() {
             parent.wake(context.now);
         }
@@ -243,7 +242,7 @@ pub fn withdraw_child<R: Rows>(
         return Ok(());
     };
     link.withdrawn = Some(context.now);
-    parent.withdrawn_children += 1;
+    parent.children.withdraw_one();
     context.store_run(child);
     Ok(())
 }
@@ -255,7 +254,7 @@ pub fn withdraw_children_before_fold<R: Rows>(
     parent: &mut Run,
     mark: OperationNo,
 ) -> Result<(), Fault> {
-    let first_row = parent.folded.first_row;
+    let first_row = parent.journal.folded.first_row;
     let first_row = context.journal_row(&parent.id, parent.generation, first_row)?;
     let is_later_fold = |operation: &Operation| {
         matches!(operation.kind, OperationKind::Fold(_)) && operation.number > mark
@@ -263,10 +262,10 @@ pub fn withdraw_children_before_fold<R: Rows>(
     if !first_row.is_some_and(|row| row.operations.iter().any(is_later_fold)) {
         return Ok(());
     }
-    parent.children_to_end = Some(ChildrenToEnd {
+    parent.children.continue_ending(Some(ChildrenToEnd {
         since: context.now,
         after: None,
-    });
+    }));
     withdraw_next_children(context, parent)?;
     Ok(())
 }
@@ -277,7 +276,7 @@ pub fn withdraw_next_children<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     parent: &mut Run,
 ) -> Result<u32, Fault> {
-    let Some(next) = parent.children_to_end.take() else {
+    let Some(next) = parent.children.take_to_end() else {
         return Ok(0);
     };
     let children = next_children(context, parent, &next)?;
@@ -289,12 +288,13 @@ pub fn withdraw_next_children<R: Rows>(
         }
     }
     let has_more = children.len() == bounds::RUNS_PER_COMMAND_MAX
-        && parent.open_children > parent.withdrawn_children;
+        && parent.children.open > parent.children.withdrawn;
     let last = children.last().filter(|_| has_more);
-    parent.children_to_end = last.map(|last| ChildrenToEnd {
+    let next = last.map(|last| ChildrenToEnd {
         since: context.now, // other runs that are due come first
         after: Some(last.clone()),
     });
+    parent.children.continue_ending(next);
     Ok(u32::try_from(children.len()).unwrap_or(u32::MAX))
 }
 
@@ -327,13 +327,14 @@ pub fn end_children<R: Rows>(
 ) -> Result<Reply, Fault> {
     let children = next_children(context, &parent, to_end)?;
     let has_more = children.len() == bounds::RUNS_PER_COMMAND_MAX;
-    parent.children_to_end = children
+    let next = children
         .last()
         .filter(|_| has_more)
         .map(|last| ChildrenToEnd {
             since: to_end.since,
             after: Some(last.clone()),
         });
+    parent.children.continue_ending(next);
     // Each child that ends at once changes the stored row of its parent.
     context.store_run(parent.clone());
     for (_, child) in &children {

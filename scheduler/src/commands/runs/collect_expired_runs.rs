@@ -317,7 +317,7 @@ fn without_data(run: FinishedRun) -> FinishedRun {
         answers: Vec::new(),
         attributes: Attributes::new(),
         warnings: Vec::new(),
-        parent: None,
+        parent_span: None,
         restart: None,
         order: RunOrder::default(),
         kept_for_parent: false,

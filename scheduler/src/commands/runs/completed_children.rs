@@ -17,7 +17,7 @@ use crate::{
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows, TypedRows},
     values::{
         child::{ParentRun, reason_for_children, reason_for_withdrawn},
-        run::{FinishedRun, Mode, OpenKind, Run},
+        run::{Driver, FinishedRun, Inherited, Journal, Mode, OpenKind, Recent, Run, StepFailures},
         step::truncated,
     },
 };
@@ -76,12 +76,12 @@ pub fn reopen<R: Rows>(
         Some(end) => truncated(&reason_for_children(&parent.id, end)),
         None => reason_for_withdrawn(&parent.id),
     };
-    parent.open_children += 1;
+    parent.children.add_open();
     if let Some(link) = &mut child.parent_run {
         link.generation = parent.generation; // a restart of the parent may have kept the child
         if parent.planned_end().is_none() {
             link.withdrawn = Some(context.now);
-            parent.withdrawn_children += 1;
+            parent.children.withdraw_one();
         }
     }
     let cancel = Delivery {
@@ -89,7 +89,7 @@ pub fn reopen<R: Rows>(
         ..Delivery::default()
     };
     context.deliver(&mut child, cancel);
-    child.ready_since = None;
+    child.driver.stop_waiting();
     child.mode = Mode::Undoing {
         end: End::Cancelled(reason),
     };
@@ -123,7 +123,7 @@ pub fn newest_child<R: Rows>(
     parent: &Run,
     undone: &Range<OperationNo>,
 ) -> Result<Option<OperationNo>, Fault> {
-    if !parent.has_undoable_children {
+    if !parent.children.has_undoable {
         return Ok(None);
     }
     let mut below = undone.end;
@@ -142,7 +142,12 @@ pub fn newest_child<R: Rows>(
                 false
             },
         )?;
-        let kept = parent.kept.iter().rev().find(|kept| kept.below < below);
+        let kept = parent
+            .inherited
+            .kept
+            .iter()
+            .rev()
+            .find(|kept| kept.below < below);
         let since = kept
             .map_or(OperationNo(0), |kept| kept.below)
             .max(undone.start);
@@ -197,22 +202,18 @@ pub fn keep_repaired<R: Rows>(
     finished.kept_for_parent = true;
     finished.parent_run = Some(link);
     context.put(index_rows::end_key(&finished), Row::Mark);
-    let child = Run {
+    let mut child = Run {
         digest: finished.digest,
         value_digest: finished.value_digest,
-        timeout: finished.timeout,
-        ready_since: None,
-        next_seq: finished.journal_rows,
-        failure_rows: finished.failure_rows,
+        driver: Driver::default(),
+        journal: Journal::reopened(finished.journal_rows, restart.protocol),
+        step_failures: StepFailures::reopened(finished.failure_rows),
         undos: restart.undos,
-        kept: restart.kept,
-        unanswered: restart.unanswered,
-        protocol: restart.protocol,
-        reports: finished.reports.clone(),
-        answers: finished.answers.clone(),
+        inherited: Inherited::new(restart.kept, restart.unanswered),
+        recent: Recent::reopened(&finished),
         attributes: finished.attributes.clone(),
         warnings: finished.warnings.clone(),
-        parent: finished.parent,
+        parent_span: finished.parent_span,
         parent_run: finished.parent_run.clone(),
         order: finished.order.clone(),
         version: finished.version,
@@ -223,6 +224,7 @@ pub fn keep_repaired<R: Rows>(
             finished.started,
         )
     };
+    child.time_limit.set_timeout(finished.timeout);
     context.keep_for_parent(&child);
     let key = Key::Finished(finished.id.clone());
     context.put(key, Row::Finished(Arc::new(finished)));

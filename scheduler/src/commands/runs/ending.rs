@@ -30,7 +30,7 @@ use crate::{
     reply::End,
     rows::{Fault, Rows},
     values::{
-        child::{ChildrenToEnd, reason_for_withdrawn},
+        child::reason_for_withdrawn,
         run::{Mode, OpenKind, Run},
     },
 };
@@ -56,7 +56,7 @@ pub fn store_or_finish<R: Rows>(
     if let Mode::Undoing { end } = &run.mode {
         let end = end.clone();
         if run.local_steps_in_flight() == 0 {
-            run.drive = None; // steps on other workers are reported without a driver
+            run.driver.end_lease(); // steps on other workers are reported without a driver
         }
         schedule_next_undo(context, run)?;
         if context.level >= levels::SLOW_STOPS_PAUSE {
@@ -64,8 +64,8 @@ pub fn store_or_finish<R: Rows>(
         }
         let undo_is_left = run.undos.iter().any(|undo| run.must_undo(undo));
         let work_is_left =
-            undo_is_left || run.open_children > 0 || run.sent_requests().next().is_some();
-        if !work_is_left && run.drive.is_none() && !run.has_leased_step() {
+            undo_is_left || run.children.open > 0 || run.sent_requests().next().is_some();
+        if !work_is_left && run.driver.lease.is_none() && !run.has_leased_step() {
             if !entities::goes_on(run, &end) {
                 return finish(context, Arc::unwrap_or_clone(row), end);
             }
@@ -87,7 +87,8 @@ fn undo_needless_completion<R: Rows>(
         return Ok(());
     }
     let all = OperationNo(0)..OperationNo(u32::MAX);
-    run.has_undoable_children = newest_child(context, run, &all)?.is_some();
+    let newest = newest_child(context, run, &all)?;
+    run.children.set_undoable(newest.is_some());
     let link = run.parent_run.as_ref();
     let link = link.filter(|link| !link.detached && link.withdrawn.is_some());
     if let Some(link) = link.filter(|_| run.can_be_undone()) {
@@ -120,8 +121,8 @@ pub fn begin_ending<R: Rows>(
 ) -> Result<(), Fault> {
     let completes = matches!(end, End::Completed(_));
     run.mode = Mode::Undoing { end };
-    run.ready_since = None;
-    end_children_next(context, run);
+    run.driver.stop_waiting();
+    run.children.end_all(context.now);
     let open_steps: BTreeSet<OperationNo> = run.steps().map(|(operation, _)| operation).collect();
     for undo in &mut run.undos {
         undo.withdrawn |= completes && open_steps.contains(&undo.operation);
@@ -148,7 +149,9 @@ pub fn cancel_function<R: Rows>(
     cancellation: Delivery,
     why: &'static str,
 ) {
-    if let (None, Some(cached), Some(fence)) = (run.drive, run.cached, run.newest_fence) {
+    if let (None, Some(cached), Some(fence)) =
+        (run.driver.lease, run.driver.cached, run.driver.newest_fence)
+    {
         context.emit(Effect::Stop {
             work: Work::Run(run.id.clone()),
             session: cached.session,
@@ -157,16 +160,10 @@ pub fn cancel_function<R: Rows>(
         });
     }
     context.deliver(run, cancellation);
-    let is_missed = run.drive.is_none() || run.driver_waits_for_grant();
-    if is_missed && run.last_advance.is_some() && run.entity.is_none() {
+    let is_missed = run.driver.lease.is_none() || run.driver_waits_for_grant();
+    if is_missed && run.driver.last_advance.is_some() && run.entity.is_none() {
         context.emit(Effect::MissedCancel(Arc::new(run.clone())));
     }
-}
-
-/// Lets `FireDue` end the attached children of a run.
-pub fn end_children_next<R: Rows>(context: &ApplyContext<'_, R>, run: &mut Run) {
-    let (since, after) = (context.now, None);
-    run.children_to_end = (run.open_children > 0).then_some(ChildrenToEnd { since, after });
 }
 
 /// Ends a step whose result the workflow does not need any more, while the run goes on.
@@ -193,7 +190,7 @@ fn stop_step<R: Rows>(
     if outgoing::withdraw(context, run, operation)? {
         return Ok(()); // it may have been received, so the step stays open until it has its outcome
     }
-    let has_driver = run.drive.is_some();
+    let has_driver = run.driver.lease.is_some();
     let lease = run
         .step(operation)
         .filter(|step| has_driver || !step.is_local()) // only a driver reports local steps

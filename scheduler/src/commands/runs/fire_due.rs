@@ -90,7 +90,7 @@ fn fire_run<R: Rows>(context: &mut ApplyContext<'_, R>, id: &RunId) -> Result<Re
         return Ok(Reply::Done);
     }
     if matches!(run.mode, Mode::Undoing { .. })
-        && let Some(children) = run.children_to_end.take()
+        && let Some(children) = run.children.take_to_end()
     {
         return end_children(context, run, &children);
     }
@@ -103,13 +103,13 @@ fn fire_run<R: Rows>(context: &mut ApplyContext<'_, R>, id: &RunId) -> Result<Re
         Mode::Scheduled { .. } => {
             run.mode = Mode::Live;
             if context.level >= levels::READY_FROM_START_TIME {
-                run.ready_since = None; // a pause before the start time has set it
+                run.driver.stop_waiting(); // a pause before the start time has set it
             }
             trouble::take_current_version(context, &mut run)?;
             serial_queue::join(context, &mut run)?;
             run.wake(now);
         }
-        Mode::Live if run.due.is_some_and(|due| due <= now) => {
+        Mode::Live if run.time_limit.due.is_some_and(|due| due <= now) => {
             time_out_run(context, &mut run)?;
         }
         Mode::Live => {

@@ -23,12 +23,12 @@ pub fn fold_journal<R: Rows>(
     run: &mut Run,
     fold_row: Seq,
 ) -> Result<(), Fault> {
-    while run.children_to_end.is_some() {
+    while run.children.to_end.is_some() {
         withdraw_next_children(context, run)?; // the next function does not know the mark any more
     }
-    let first = run.folded.first_row;
+    let first = run.journal.folded.first_row;
     let inputs: Vec<Seq> = run.steps().map(|(_, step)| step.input_seq).collect();
-    let dropped = run.folded.begin_at(fold_row, &run.undos, inputs);
+    let dropped = run.journal.begin_fold(fold_row, &run.undos, inputs);
     let mut payloads = BTreeSet::new();
     for seq in &dropped {
         if let Some(row) = context.journal_row(&run.id, run.generation, *seq)? {
@@ -50,7 +50,7 @@ pub fn fold_journal<R: Rows>(
         }
         payloads.extend(large_payload::referred_to_by(&row));
         tokens.extend(row.operations.iter().filter_map(Operation::token));
-        if !run.folded.keeps(row.seq) {
+        if !run.journal.folded.keeps(row.seq) {
             keys.push(key);
         }
         true
@@ -65,13 +65,8 @@ pub fn fold_journal<R: Rows>(
     }
     run.open
         .retain(|_, open| matches!(open.kind, OpenKind::Step(_)));
-    run.cached = None;
-    run.journal_bytes = fold_bytes;
-    run.folded.idle_folds = if has_awaited {
-        0
-    } else {
-        run.folded.idle_folds + 1
-    };
+    run.driver.forget_cached();
+    run.journal.end_fold(fold_bytes, has_awaited);
     quarantine_idle_loop(run);
     delete_payloads(context, run, &payloads)
 }
@@ -83,23 +78,18 @@ fn keep_answered<R: Rows>(
     run: &mut Run,
     token: Token,
 ) -> Result<bool, Fault> {
-    if run.answers.is_empty() {
+    if run.recent.answers.is_empty() {
         return Ok(false);
     }
     let question = context.question(token)?;
     let given = question.and_then(|question| question.answer.clone());
-    let mut answers = run.answers.iter_mut();
-    let Some(answer) = answers.find(|answer| Some(&**answer) == given.as_ref()) else {
-        return Ok(false);
-    };
-    answer.folded_token = Some(token);
-    Ok(true)
+    Ok(given.is_some_and(|given| run.recent.keep_token(&given, token)))
 }
 
 /// Stops a workflow function that only folds. Each fold begins it again, so it would never end. A few such
 /// folds are no mistake: the state may have nothing to do for some rounds.
 fn quarantine_idle_loop(run: &mut Run) {
-    let folds = run.folded.idle_folds;
+    let folds = run.journal.folded.idle_folds;
     if folds >= bounds::IDLE_FOLDS_MAX {
         run.quarantine(format!(
             "its function has folded {folds} times in a row and awaited nothing in between; let each round await an operation"
@@ -125,12 +115,12 @@ pub fn delete_payloads<R: Rows>(
     if let Some(earlier) = earlier_generation::before(context, &run.id, run.generation)? {
         used.extend(earlier.payloads);
     }
-    for seq in &run.folded.kept_rows {
+    for seq in &run.journal.folded.kept_rows {
         if let Some(row) = context.journal_row(&run.id, run.generation, *seq)? {
             used.extend(large_payload::referred_to_by(&row));
         }
     }
-    let first = Key::Journal(run.id.clone(), run.generation, run.folded.first_row);
+    let first = Key::Journal(run.id.clone(), run.generation, run.journal.folded.first_row);
     let journal = KeyRange::starting_at(first, PrefixDepth::Two);
     context.scan(&journal, &mut |_, row| {
         let Row::Journal(row) = row else { return false };

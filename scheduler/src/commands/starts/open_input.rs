@@ -62,13 +62,13 @@ pub fn wait_until(run: &mut Run, until: Timestamp, now: Timestamp) {
         return;
     };
     input.until = until;
-    run.due = run.timeout.map(|timeout| until.max(now).after(timeout));
+    run.time_limit.count_from(until.max(now));
     let at = match run.resume_state() {
         ResumeState::Scheduled { at } => (until > now).then_some(until.min(at)),
         ResumeState::Live if until > now => Some(until),
         ResumeState::Live | ResumeState::Undoing { .. } => return,
     };
-    run.ready_since = None;
+    run.driver.stop_waiting();
     if let Mode::Paused { resume_state, .. } | Mode::Quarantined { resume_state, .. } =
         &mut run.mode
     {

@@ -27,7 +27,7 @@ use crate::{
     serial_queue,
     values::{
         attribute::Attributes,
-        run::{FinishedRun, Mode, Run, VersionRow},
+        run::{FinishedRun, Mode, Run, TimeLimit, VersionRow},
         run_order::RunOrder,
     },
     views::{self, AnyRun},
@@ -422,21 +422,22 @@ fn start_run<R: Rows>(
 ) -> Result<(), Fault> {
     let now = context.now;
     let starts_at = command.at.filter(|at| *at > now);
-    let timeout = command.timeout;
+    let begins = starts_at.unwrap_or(now);
     let value_digest = command.value_digest;
     let mut run = Run {
         digest: command.digest,
         value_digest: value_digest.filter(|_| context.level >= levels::INPUTS_COMPARED_BY_VALUE),
-        due: timeout.map(|timeout| starts_at.unwrap_or(now).after(timeout)),
-        timeout: timeout.filter(|_| context.level >= levels::TIMEOUT_REMEMBERED),
+        time_limit: TimeLimit::at_level(command.timeout, begins, context.level),
         mode: starts_at.map_or(Mode::Live, |at| Mode::Scheduled { at }),
-        ready_since: starts_at.is_none().then_some(now),
         attributes: command.attributes.iter().cloned().collect(),
-        parent: command.parent,
+        parent_span: command.parent,
         order: order_of(command, context.level),
         merged_starts: earlier.map_or(0, |earlier| earlier.merged_starts),
         ..Run::new(command.run.clone(), generation, version, now)
     };
+    if starts_at.is_some() {
+        run.driver.stop_waiting();
+    }
     if context.level >= levels::RUN_WARNINGS {
         run.add_warnings(&command.warnings);
     }

@@ -82,7 +82,7 @@ pub fn prepare<R: Rows>(
     run.open_input = Some(Box::new(open_input::open(context)));
     open_input::wait_until(run, rule.waits_until(context.now, context.now), context.now);
     if let StartOverlap::Collect { max_items, .. } = rule {
-        run.protocol = run.protocol.max(Protocol::COLLECTED_ITEMS);
+        run.journal.require(Protocol::COLLECTED_ITEMS);
         add_item(context, run, command, max_items);
     }
     Ok(())
@@ -141,9 +141,9 @@ fn replace_start<R: Rows>(
     run.version = version.version;
     run.queue = version.queue.clone();
     run.order = command.order.clone();
-    run.timeout = command.timeout;
+    run.time_limit.set_timeout(command.timeout);
     run.attributes = command.attributes.iter().cloned().collect();
-    run.parent = command.parent;
+    run.parent_span = command.parent;
     run.add_warnings(&command.warnings);
     Ok(())
 }
@@ -152,7 +152,7 @@ fn replace_start<R: Rows>(
 fn fits_list(run: &Run, command: &Start, version: &VersionRow, max_items: u32) -> bool {
     run.version == version.version
         && run.order == command.order
-        && run.timeout == command.timeout
+        && run.time_limit.timeout == command.timeout
         && open_input::has_room(run, max_items, command.input.len())
 }
 

@@ -176,14 +176,14 @@ fn complete_step<R: Rows>(
     output: &Bytes,
 ) -> Result<Outcome, Fault> {
     record_output_seq(run, operation);
-    run.forget_failures_of_workers();
+    run.worker_failures.forget_all();
     close_step(context, run, operation)?;
     Ok(Outcome::Done(output.clone()))
 }
 
 /// The next journal row will contain the output, which the undo of the step receives.
 fn record_output_seq(run: &mut Run, operation: OperationNo) {
-    let seq = run.next_seq;
+    let seq = run.journal.next_seq;
     if let Some(undo) = run.undo_mut(operation) {
         undo.output_seq = Some(seq);
     }

@@ -204,7 +204,7 @@ pub fn store<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run, failure:
     if let Some(lease) = lease {
         context.emit(Effect::AttemptFailed(lease));
     }
-    rows.retain(|row| *row >= first_row(run.failure_rows));
+    rows.retain(|row| *row >= first_row(run.step_failures.rows));
     let first_kept = if context.level >= levels::FIRST_FAILED_ATTEMPTS_KEPT {
         FIRST_FAILED_ATTEMPTS_MAX
     } else {
@@ -237,8 +237,7 @@ pub fn first_row(used: u32) -> u32 {
 }
 
 fn new_row<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run) -> u32 {
-    let row = run.failure_rows;
-    run.failure_rows += 1;
+    let row = run.step_failures.next_row();
     if let Some(oldest) = row.checked_sub(FAILED_ATTEMPTS_PER_RUN_MAX) {
         context.delete(Key::FailedAttempt(run.id.clone(), run.generation, oldest));
     }
@@ -279,7 +278,7 @@ pub fn list<R: ReadRows + ?Sized>(
     run: &AnyRun,
 ) -> Result<Vec<Arc<FailedAttempt>>, Fault> {
     let mut attempts = match run {
-        AnyRun::Live(run) => read(rows, &run.id, run.generation, run.failure_rows)?,
+        AnyRun::Live(run) => read(rows, &run.id, run.generation, run.step_failures.rows)?,
         AnyRun::Final(run) => read(rows, &run.id, run.generation, run.failure_rows)?,
     };
     attempts.sort_by_key(|attempt| (attempt.series(), attempt.number));

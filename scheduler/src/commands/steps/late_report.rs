@@ -29,7 +29,7 @@ pub fn work_that_may_report<R: Rows>(
     fence: Fence,
 ) -> Option<Work> {
     // Log entries that are lost may have granted another lease.
-    if run.reports.contains(&fence) || !context.knows_leases_since(fence) {
+    if run.recent.reports.contains(&fence) || !context.knows_leases_since(fence) {
         return None;
     }
     let step = run.step(operation);
@@ -64,7 +64,7 @@ pub fn take_back_loss<R: Rows>(
     }
     let has_stopped_run =
         (was_held && run.is_paused_by_system()) || run.has_lost_too_many_workers();
-    run.suspects.clear(); // this worker has not died
+    run.worker_failures.forget_suspects(); // this worker has not died
     if has_stopped_run && !run.has_held_attempts() {
         resume_run(context, run, "its worker has reported late")?;
     }

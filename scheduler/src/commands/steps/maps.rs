@@ -173,7 +173,7 @@ fn record_items<R: Rows>(
     if items.is_none() {
         return;
     }
-    if run.drive.is_none() {
+    if run.driver.lease.is_none() {
         context.append_journal(run, |row| row.items = items);
         return;
     }

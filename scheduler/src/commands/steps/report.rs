@@ -42,7 +42,7 @@ pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Report) -> Re
     let leased = work_under_fence(&run, result.operation, result.fence);
     let is_late = leased.is_none();
     let Some(work) = leased.or_else(|| work_of_lost_lease(context, &run, result)) else {
-        return take_old_report(context, &run.reports, result);
+        return take_old_report(context, &run.recent.reports, result);
     };
     let large = large_payload::output_of(&result.outcome);
     if let Err(rejected) = check_item(&run, result.operation, large, context.level) {
@@ -53,9 +53,9 @@ pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Report) -> Re
     }
     let mut run = Arc::unwrap_or_clone(run);
     if context.level >= levels::REPORTS_REMEMBERED {
-        run.remember_report(result.fence);
+        run.recent.add_report(result.fence);
         if large.is_some() {
-            run.protocol = run.protocol.max(large_payload::PROTOCOL);
+            run.journal.require(large_payload::PROTOCOL);
         }
     }
     let failure = if is_late {

@@ -112,8 +112,8 @@ fn is_undoing<R: Rows>(
             .steps()
             .any(|(step, _)| undone.contains(&step) && !run.is_item(step))
         || run.maps.iter().any(|map| undone.contains(&map.operation))
-        || run.withdrawn_children > 0
-        || run.children_to_end.is_some();
+        || run.children.withdrawn > 0
+        || run.children.to_end.is_some();
     Ok(is_undoing || newest_child(context, run, undone)?.is_some())
 }
 
@@ -233,11 +233,11 @@ fn complete_undo<R: Rows>(
     };
     let note = format!("{} took back entry {operation}", undo.undo);
     run.remove_undo(operation);
-    run.suspects.clear();
-    let ready_since = run.ready_since;
+    run.worker_failures.forget_suspects();
+    let was_ready = run.driver.ready_since.is_some();
     context.deliver(run, Delivery::note(note));
-    if !run.is_ending() && !run.awaits_nothing() {
-        run.ready_since = ready_since;
+    if !was_ready && !run.is_ending() && !run.awaits_nothing() {
+        run.driver.stop_waiting();
     }
 }
 

@@ -102,11 +102,9 @@ pub fn apply<R: Rows>(
 
 /// A run shows its newest answers.
 fn show_answer<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run, answer: Answer) {
-    if run.answers.len() == bounds::ANSWERS_SHOWN_MAX {
-        let oldest = run.answers.remove(0);
+    if let Some(oldest) = run.recent.add_answer(answer) {
         delete_folded_tokens(context, &[oldest]);
     }
-    run.answers.push(answer);
 }
 
 /// Recognizes the repeat of an answer.

@@ -66,7 +66,7 @@ pub fn first_digest<R: ReadRows + ?Sized>(
         return Ok(Some(first));
     }
     match views::run(rows, id)? {
-        Some(AnyRun::Live(run)) if run.lasting_signals < bounds::LASTING_SIGNALS_MAX => Ok(None),
+        Some(AnyRun::Live(run)) if run.signals.lasting < bounds::LASTING_SIGNALS_MAX => Ok(None),
         Some(run) => rows.recent_signal(id, run.generation(), &identity),
         None => Ok(None),
     }
@@ -97,8 +97,10 @@ pub fn remember<R: Rows>(
     }
     let identity = identity_of(signal);
     let row = Row::SignalDigest(digest(&[&signal.payload]));
-    if run.lasting_signals < bounds::LASTING_SIGNALS_MAX {
-        run.lasting_signals += u32::from(context.level >= levels::OLD_SIGNALS_FORGOTTEN);
+    if run.signals.lasting < bounds::LASTING_SIGNALS_MAX {
+        if context.level >= levels::OLD_SIGNALS_FORGOTTEN {
+            run.signals.add_lasting();
+        }
         context.put(Key::ReceivedSignal(id, identity), row);
         return Ok(());
     }

@@ -72,7 +72,7 @@ fn reopen_wait<R: Rows>(
         }
         _ => return Ok(()),
     };
-    run.protocol = run.protocol.max(PROTOCOL);
+    run.journal.require(PROTOCOL);
     if let Some(token) = operation.token() {
         clear_answer(context, run, token)?;
     }
@@ -136,7 +136,7 @@ fn find_operation<R: Rows>(
     number: OperationNo,
 ) -> Result<Option<(Operation, Timestamp)>, Fault> {
     let mut found = None;
-    let first = Key::Journal(run.id.clone(), run.generation, run.folded.first_row);
+    let first = Key::Journal(run.id.clone(), run.generation, run.journal.folded.first_row);
     let journal = KeyRange::starting_at(first, PrefixDepth::Two);
     context.scan(&journal, &mut |_, row| {
         let Row::Journal(row) = row else { return false };
@@ -169,7 +169,7 @@ fn has_newer_outcome<R: Rows>(
     operation: OperationNo,
     seen: DeliveryNo,
 ) -> Result<bool, Fault> {
-    let Some(drive) = run.drive else {
+    let Some(drive) = run.driver.lease else {
         return Ok(false);
     };
     let mut found = false;
@@ -195,7 +195,7 @@ fn clear_answer<R: Rows>(
         return Ok(());
     };
     if let Some(answer) = &question.answer {
-        run.answers.retain(|given| given != answer);
+        run.recent.forget_answer(answer);
     }
     let question = Question {
         generation: run.generation,

@@ -74,8 +74,8 @@ fn check_buffer<R: Rows>(
     run: &Run,
     payload: &Bytes,
 ) -> Result<Option<Rejected>, Fault> {
-    let (signals, mut bytes) = run.buffered;
-    let mut is_full = signals as usize >= bounds::SIGNALS_PER_RUN_MAX
+    let mut bytes = run.signals.buffered_bytes;
+    let mut is_full = run.signals.buffered as usize >= bounds::SIGNALS_PER_RUN_MAX
         || bytes + payload.len() as u64 > bounds::SIGNAL_BYTES_PER_RUN_MAX as u64;
     if context.level >= levels::LARGE_PAYLOADS
         && let Some(large) = PayloadId::parse(payload)
@@ -87,7 +87,7 @@ fn check_buffer<R: Rows>(
     }
     Ok(is_full.then(|| Rejected::SignalOverflow {
         run: run.id.clone(),
-        signals,
+        signals: run.signals.buffered,
         bytes,
     }))
 }
@@ -98,7 +98,7 @@ pub fn large_payloads<R: Rows>(
     run: &Run,
 ) -> Result<Vec<PayloadId>, Fault> {
     let mut payloads = Vec::new();
-    if run.buffered.0 == 0 {
+    if run.signals.buffered == 0 {
         return Ok(payloads);
     }
     let first = Key::Signal(run.id.clone(), Name::from_stored(""), (0, 0));
@@ -116,8 +116,7 @@ pub fn large_payloads<R: Rows>(
 /// Keeps a signal until a wait takes it.
 pub fn buffer<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run, signal: &Signal) {
     let ticket = context.next_ticket();
-    run.buffered.0 += 1;
-    run.buffered.1 += signal.payload.len() as u64;
+    run.signals.add_buffered(&signal.payload);
     let buffered = BufferedSignal {
         id: signal.id.clone(),
         payload: signal.payload.clone(),
@@ -131,7 +130,7 @@ pub fn delete_unread<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
 ) -> Result<(), Fault> {
-    if run.buffered.0 == 0 {
+    if run.signals.buffered == 0 {
         return Ok(());
     }
     let first = Key::Signal(run.id.clone(), Name::from_stored(""), (0, 0));
@@ -155,15 +154,14 @@ pub fn take_buffered<R: Rows>(
     run: &mut Run,
     name: &Name,
 ) -> Result<Option<(Ticket, Bytes)>, Fault> {
-    if run.buffered.0 == 0 {
+    if run.signals.buffered == 0 {
         return Ok(None);
     }
     let Some((ticket, payload)) = first_buffered(context, &run.id, name)? else {
         return Ok(None);
     };
     context.delete(Key::Signal(run.id.clone(), name.clone(), ticket));
-    run.buffered.0 -= 1;
-    run.buffered.1 -= payload.len() as u64;
+    run.signals.remove_buffered(&payload);
     Ok(Some((ticket, payload)))
 }
 
@@ -185,8 +183,7 @@ pub fn put_back<R: Rows>(
     if context.level >= levels::ORDER_OF_ARRIVAL {
         ticket = ticket.min(arrival);
     }
-    run.buffered.0 += 1;
-    run.buffered.1 += payload.len() as u64;
+    run.signals.add_buffered(&payload);
     let id = RequestId::from_stored("returned"); // its own id is remembered elsewhere
     let key = Key::Signal(run.id.clone(), name.clone(), ticket);
     context.put(key, Row::Signal(BufferedSignal { id, payload }));

@@ -2,7 +2,7 @@
 
 use twox_hash::XxHash3_64;
 
-use super::Run;
+use super::{Run, part};
 use crate::{
     ids::{Digest, Name, OperationNo},
     reply::End,
@@ -12,6 +12,41 @@ use crate::{
 
 /// Steps that run in parallel may fail before the workflow returns the error of one of them.
 const FAILED_STEPS_MAX: usize = 4;
+
+part!(StepFailures(StepFailuresFields));
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct StepFailuresFields {
+    /// Some of the steps that have failed for good, the newest first. Empty below level `FAILED_STEPS_REMEMBERED`.
+    pub steps: Vec<FailedStep>,
+    /// How many numbers this generation has used for `Key::FailedAttempt`.
+    pub rows: u32,
+}
+
+impl StepFailures {
+    /// For a finished run that opens again in the same generation.
+    pub fn reopened(rows: u32) -> Self {
+        let steps = Vec::new();
+        Self(StepFailuresFields { steps, rows })
+    }
+
+    fn add(&mut self, failed: FailedStep) {
+        let steps = &mut self.0.steps;
+        steps.retain(|known| (&known.step, known.code) != (&failed.step, failed.code));
+        steps.insert(0, failed);
+        steps.truncate(FAILED_STEPS_MAX);
+    }
+
+    pub fn forget_steps(&mut self) {
+        self.0.steps.clear();
+    }
+
+    /// Numbers a failed attempt.
+    pub fn next_row(&mut self) -> u32 {
+        self.0.rows += 1;
+        self.rows - 1
+    }
+}
 
 /// A step that has failed for good.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -104,10 +139,7 @@ impl Run {
             code: digest_of(code),
             since: step.attempts.failing_since.unwrap_or(now),
         };
-        self.failed_steps
-            .retain(|known| (&known.step, known.code) != (&failed.step, failed.code));
-        self.failed_steps.insert(0, failed);
-        self.failed_steps.truncate(FAILED_STEPS_MAX);
+        self.step_failures.add(failed);
     }
 
     /// The step whose error code the run fails with. Of several, it is the one that the message names, or the newest.
@@ -116,7 +148,11 @@ impl Run {
             return None;
         };
         let code = digest_of(code);
-        let mut steps = self.failed_steps.iter().filter(|step| step.code == code);
+        let mut steps = self
+            .step_failures
+            .steps
+            .iter()
+            .filter(|step| step.code == code);
         let named = steps
             .clone()
             .find(|step| step.own_message(message).is_some());

@@ -3,23 +3,24 @@
 use std::sync::Arc;
 
 use super::LastFold;
-use super::{Answer, FailedStep, LastAdvance};
+use super::{
+    Answer, FailedStep, KeptOperations, LastAdvance, UnansweredStep, inherited::generation_of,
+};
 use crate::{
     ids::{
         Digest, Fence, Generation, Name, OperationNo, ParentSpan, PayloadId, Protocol, RunId, Seq,
-        StepKey, Version,
+        Version,
     },
     reply::End,
     rows::RetentionClass,
     time::{Millis, Timestamp},
     values::{
-        attribute::Attributes, child::ParentRun, run_order::RunOrder, step::PendingUndo,
-        warning::Warning,
+        attribute::Attributes, child::ParentRun, entity::StoredState, run_order::RunOrder,
+        step::PendingUndo, warning::Warning,
     },
-    values::{entity::StoredState, named_key::NamedKey},
 };
 
-/// A run that has ended. Fields without a comment are those of `Run`.
+/// A run that has ended. Fields without a comment are those of `Run` and its parts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FinishedRun {
     pub id: RunId,
@@ -47,7 +48,7 @@ pub struct FinishedRun {
     pub answers: Vec<Answer>,
     pub attributes: Attributes,
     pub warnings: Vec<Warning>,
-    pub parent: Option<ParentSpan>,
+    pub parent_span: Option<ParentSpan>,
     pub parent_run: Option<ParentRun>,
     /// `None` if the run ended below level `RESTARTS`, or if its data is deleted.
     pub restart: Option<RestartData>,
@@ -110,75 +111,10 @@ pub struct EarlierGeneration {
 pub struct RestartData {
     /// The undos that were not done when the run ended. Some may have begun if it was terminated.
     pub undos: Vec<PendingUndo>,
-    /// As in `Run`, like the next fields.
+    /// As in the parts of `Run`, like the next fields.
     pub kept: Vec<KeptOperations>,
     pub unanswered: Vec<UnansweredStep>,
     pub protocol: Protocol,
     /// `None` if the journal is whole.
     pub fold: Option<LastFold>,
-}
-
-/// Operations that a restart has kept from an earlier generation. Those of the next element in the list
-/// follow them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct KeptOperations {
-    /// The number after the last of them.
-    pub below: OperationNo,
-    /// The generation that executed them. Their idempotency keys contain it.
-    pub generation: Generation,
-}
-
-/// A step of an earlier generation without a clear answer. If the workflow requests it again, it has the same
-/// idempotency key, so that its effect does not happen twice.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct UnansweredStep {
-    pub key: StepKey,
-    /// The digest of its arguments. With others, it is another effect.
-    pub digest: Digest,
-    pub source: KeySource,
-    /// The operation with which this generation has requested it.
-    pub again: Option<OperationNo>,
-}
-
-/// What the idempotency key of a step is made of: where it was requested first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct KeySource {
-    pub generation: Generation,
-    pub operation: OperationNo,
-    /// Takes the place of the other fields.
-    pub named: Option<NamedKey>,
-}
-
-impl KeySource {
-    pub fn numbered(generation: Generation, operation: OperationNo) -> Self {
-        Self {
-            generation,
-            operation,
-            named: None,
-        }
-    }
-
-    /// Finds the source of the key that an operation of this generation has.
-    pub fn find(
-        own: Generation,
-        kept: &[KeptOperations],
-        unanswered: &[UnansweredStep],
-        operation: OperationNo,
-    ) -> Self {
-        let repeated = unanswered.iter().find(|step| step.again == Some(operation));
-        repeated.map_or_else(
-            || Self::numbered(generation_of(own, kept, operation), operation),
-            |step| step.source,
-        )
-    }
-}
-
-/// The generation that executes an operation. `own` is that of the run.
-pub fn generation_of(
-    own: Generation,
-    kept: &[KeptOperations],
-    operation: OperationNo,
-) -> Generation {
-    let kept = kept.get(kept.partition_point(|kept| kept.below <= operation));
-    kept.map_or(own, |kept| kept.generation)
 }

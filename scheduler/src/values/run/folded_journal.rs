@@ -32,7 +32,7 @@ pub struct FoldedJournal {
 pub struct LastFold {
     /// Its kept rows are deleted unless undos were left.
     pub journal: FoldedJournal,
-    /// As in `Run`.
+    /// As in `Children`.
     pub has_undoable_children: bool,
 }
 

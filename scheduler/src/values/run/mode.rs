@@ -38,8 +38,8 @@ impl Run {
     pub fn status(&self) -> Status {
         match &self.mode {
             Mode::Scheduled { .. } => Status::Scheduled,
-            Mode::Live if self.drive.is_some() => Status::Running,
-            Mode::Live if self.ready_since.is_some() => Status::Ready,
+            Mode::Live if self.driver.lease.is_some() => Status::Running,
+            Mode::Live if self.driver.ready_since.is_some() => Status::Ready,
             Mode::Live => Status::Waiting,
             Mode::Undoing { .. } => Status::Undoing,
             Mode::Paused { .. } => Status::Paused,
@@ -146,12 +146,12 @@ impl Run {
 
     /// Ends the driver's lease as well.
     pub fn quarantine(&mut self, evidence: String) {
-        self.refused_by.clear();
+        self.worker_failures.forget_refusals();
         self.mode = Mode::Quarantined {
             evidence,
             resume_state: self.resume_state(),
         };
-        self.drive = None;
+        self.driver.end_lease();
     }
 
     /// Continues a paused or quarantined run. It becomes ready, because the journal may have grown since. It has its
@@ -162,17 +162,16 @@ impl Run {
             ResumeState::Live => Mode::Live,
             ResumeState::Undoing { end } => Mode::Undoing { end },
         };
-        if let Some(timeout) = self.timeout {
+        if self.time_limit.timeout.is_some() {
             let begins = self.starts_at().unwrap_or(now).max(now);
-            self.due = Some(begins.after(timeout));
+            self.time_limit.count_from(begins);
         }
-        self.stop_due = None;
-        self.suspects.clear();
-        self.refused_by.clear();
-        self.panics = 0;
-        self.folded.idle_folds = 0;
-        if self.is_live() && self.drive.is_none() && !self.waits_for_turn() {
-            self.ready_since = Some(now);
+        self.time_limit.expect_no_stops();
+        self.worker_failures.forget_all();
+        self.journal.forget_idle_folds();
+        if self.is_live() && self.driver.lease.is_none() && !self.waits_for_turn() {
+            self.driver.stop_waiting(); // the pause does not count as waiting
+            self.driver.wait(now);
         }
     }
 }

@@ -194,7 +194,7 @@ impl Run {
 
     /// Whether no operation of the workflow is open.
     pub fn awaits_nothing(&self) -> bool {
-        self.open.is_empty() && self.maps.is_empty() && self.open_children == 0
+        self.open.is_empty() && self.maps.is_empty() && self.children.open == 0
     }
 
     /// The steps and undos that are requests to other runs, and wait for their outcomes.

@@ -2,11 +2,47 @@
 
 use bytes::Bytes;
 
-use super::Answer;
+use super::{Answer, part};
 use crate::{
     ids::{Generation, OperationNo, RequestId, RunId},
     time::Timestamp,
 };
+
+part!(SignalCounts(SignalCountsFields));
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct SignalCountsFields {
+    /// The signals that no wait has taken yet.
+    pub buffered: u32,
+    pub buffered_bytes: u64,
+    /// How many signals have a row under `Key::ReceivedSignal`. Those from before level `OLD_SIGNALS_FORGOTTEN` do not count.
+    pub lasting: u32,
+}
+
+impl SignalCounts {
+    pub fn add_buffered(&mut self, payload: &[u8]) {
+        self.0.buffered += 1;
+        self.0.buffered_bytes += payload.len() as u64;
+    }
+
+    pub fn remove_buffered(&mut self, payload: &[u8]) {
+        self.0.buffered -= 1;
+        self.0.buffered_bytes -= payload.len() as u64;
+        debug_assert!(
+            self.buffered > 0 || self.buffered_bytes == 0,
+            "bytes are left without a signal"
+        );
+    }
+
+    pub fn forget_buffered(&mut self) {
+        self.0.buffered = 0;
+        self.0.buffered_bytes = 0;
+    }
+
+    pub fn add_lasting(&mut self) {
+        self.0.lasting += 1;
+    }
+}
 
 /// Leads from a token to its wait. Kept as long as the journal, so that a late answer gets a
 /// helpful reply. After a fold, it is kept as long as the row of the run has the answer.

@@ -20,12 +20,15 @@ impl Run {
             .find(|(_, step)| step.attempts.lease().is_some());
         let running = running.map(|(_, step)| step.step.clone());
         let Some(step) = running else {
-            self.stop_due = None;
+            self.time_limit.expect_no_stops();
             return;
         };
         let (earliest, latest) = (now.after(TIME_TO_STOP_MIN), now.after(TIME_TO_STOP_MAX));
-        let due = self.due.map_or(latest, |due| due.clamp(earliest, latest));
-        self.stop_due.get_or_insert(due);
+        let due = self
+            .time_limit
+            .due
+            .map_or(latest, |due| due.clamp(earliest, latest));
+        self.time_limit.expect_stops_by(due);
         if self.pause_due().is_some_and(|due| due <= now) {
             self.pause_by_system(format!(
                 "{REASON}{step}, which was asked to stop and goes on; the run continues by itself once the step ends or its worker is restarted"
@@ -35,9 +38,9 @@ impl Run {
 
     /// When the run is paused for its steps. `None` while it has other work, which a pause would hold up.
     pub(super) fn pause_due(&self) -> Option<Timestamp> {
-        let due = self.stop_due?;
-        let has_other_work = self.open_children > 0
-            || self.children_to_end.is_some()
+        let due = self.time_limit.stop_due?;
+        let has_other_work = self.children.open > 0
+            || self.children.to_end.is_some()
             || self.next_undo().is_some()
             || self.sent_requests().next().is_some();
         (!has_other_work).then_some(due)

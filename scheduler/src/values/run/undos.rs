@@ -50,11 +50,11 @@ impl Run {
     /// Whether children have to end before the next undo begins.
     pub fn undos_wait_for_children(&self) -> bool {
         let children = if self.is_ending() {
-            self.open_children
+            self.children.open
         } else {
-            self.withdrawn_children
+            self.children.withdrawn
         };
-        children > 0 || self.children_to_end.is_some()
+        children > 0 || self.children.to_end.is_some()
     }
 
     /// Whether the steps of this child are undone if its parent fails after this end.
@@ -66,7 +66,7 @@ impl Run {
 
     /// Whether its steps or its completed children have undos.
     pub fn can_be_undone(&self) -> bool {
-        !self.undos.is_empty() || self.has_undoable_children
+        !self.undos.is_empty() || self.children.has_undoable
     }
 
     /// Whether this undo has to run now: the workflow has requested it, or the run can end only

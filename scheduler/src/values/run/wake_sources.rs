@@ -77,7 +77,7 @@ impl Run {
 
     /// All live leases, sorted by their targets.
     pub fn leases_by_target(&self) -> impl Iterator<Item = (LeaseTarget, LiveLease)> {
-        let drive = self.drive.iter().map(|drive| {
+        let drive = self.driver.lease.iter().map(|drive| {
             let lease = LiveLease {
                 session: drive.session,
                 fence: drive.fence,
@@ -103,7 +103,7 @@ impl Run {
     /// Whether there is a live lease with this fence for this part of the run.
     pub fn has_lease(&self, target: LeaseTarget, fence: Fence) -> bool {
         let attempts = match target {
-            LeaseTarget::Run => return self.drive.is_some_and(|drive| drive.fence == fence),
+            LeaseTarget::Run => return self.driver.lease.is_some_and(|drive| drive.fence == fence),
             LeaseTarget::Step(operation) => self.step(operation).map(|step| &step.attempts),
             LeaseTarget::Undo(operation) => {
                 self.undo(operation).and_then(|undo| undo.attempts.as_ref())
@@ -115,7 +115,7 @@ impl Run {
 
     /// Which sessions can drive the run.
     pub fn driver_needs(&self) -> Needs {
-        Needs::Workflow(self.workflow.clone(), self.version, self.protocol)
+        Needs::Workflow(self.workflow.clone(), self.version, self.journal.protocol)
     }
 
     /// Which sessions can execute a step of this run outside of a drive.
@@ -136,13 +136,13 @@ impl Run {
     }
 
     pub fn worker_pool(&self, step: &Step) -> WorkerPool {
-        let drive = self.drive.filter(|_| step.is_local());
+        let drive = self.driver.lease.filter(|_| step.is_local());
         WorkerPool {
             needs: self.worker_needs(step),
             driver: drive.map(|drive| drive.session),
             workflow: self.workflow.clone(),
-            exclusive: self.is_exclusive(),
-            refused_by: self.refused_by.clone(),
+            exclusive: self.worker_failures.is_exclusive(),
+            refused_by: self.worker_failures.refused_by.clone(),
         }
     }
 
@@ -152,7 +152,9 @@ impl Run {
         if self.waits_for_turn() {
             return work;
         }
-        if let (Mode::Live, None, Some(since)) = (&self.mode, &self.drive, self.ready_since) {
+        if let (Mode::Live, None, Some(since)) =
+            (&self.mode, &self.driver.lease, self.driver.ready_since)
+        {
             // It does not wait behind its own steps, which its function may be about to withdraw.
             let steps = self.steps().filter_map(|(_, step)| step.scheduled_since());
             let ready = self.driver_class().ready_since(steps.fold(since, Ord::min));
@@ -172,15 +174,15 @@ impl Run {
         let is_queued = |step: &Step| !step.is_local() && step.scheduled_since().is_some();
         WorkClass {
             has_queued_steps: self.steps().any(|(_, step)| is_queued(step)),
-            preferred_session: self.cached.map(|cached| cached.session),
-            exclusive: self.is_exclusive(),
-            refused_by: self.refused_by.clone(),
+            preferred_session: self.driver.cached.map(|cached| cached.session),
+            exclusive: self.worker_failures.is_exclusive(),
+            refused_by: self.worker_failures.refused_by.clone(),
             ..self.class_with(self.driver_needs())
         }
     }
 
     fn class_with(&self, needs: Needs) -> WorkClass {
-        let stage = if self.newest_fence.is_some() || self.entity.is_some() {
+        let stage = if self.driver.newest_fence.is_some() || self.entity.is_some() {
             Stage::Begun
         } else if self.parent_run.is_some() {
             Stage::NewChild
@@ -208,7 +210,7 @@ impl Run {
     /// Whether the driver stays only until it has reported the steps that it executes. All other local steps wait for
     /// the next one.
     pub fn is_drive_interrupted(&self) -> bool {
-        let Some((drive, last)) = self.drive.zip(self.last_advance.as_ref()) else {
+        let Some((drive, last)) = self.driver.lease.zip(self.driver.last_advance.as_ref()) else {
             return false;
         };
         last.fence == drive.fence
@@ -221,10 +223,10 @@ impl Run {
             let Some(since) = step.scheduled_since() else {
                 continue;
             };
-            let (needs, exclusive) = match (step.is_local(), &self.drive) {
+            let (needs, exclusive) = match (step.is_local(), &self.driver.lease) {
                 (true, Some(drive)) => (Needs::Session(drive.session), false),
                 (true, None) => continue, // granted together with the run
-                (false, _) => (self.step_needs(step), self.is_exclusive()),
+                (false, _) => (self.step_needs(step), self.worker_failures.is_exclusive()),
             };
             let class = match work.last() {
                 Some((_, last)) if last.class.needs == needs => Arc::clone(&last.class),
@@ -261,12 +263,12 @@ impl Run {
 
     /// Whether the driver has steps to execute, and a lease on none of them.
     pub fn driver_waits_for_grant(&self) -> bool {
-        self.drive.is_some() && self.local_steps_in_flight() == 0 && self.has_local_work()
+        self.driver.lease.is_some() && self.local_steps_in_flight() == 0 && self.has_local_work()
     }
 
     /// The session of a driver that has no step to execute, because the function is about to request something.
     pub fn idle_driver(&self) -> Option<SessionId> {
-        let drive = self.drive.filter(|_| !self.has_local_work())?;
+        let drive = self.driver.lease.filter(|_| !self.has_local_work())?;
         Some(drive.session)
     }
 
@@ -337,14 +339,14 @@ impl Run {
         if let Some(since) = self.withdrawn_since() {
             return Some(since);
         }
-        let children = self.children_to_end.as_ref();
+        let children = self.children.to_end.as_ref();
         let children = children.map(|children| children.since);
         match &self.mode {
             Mode::Scheduled { at } => Some(*at),
             Mode::Live => {
                 let open = self.open.values().filter_map(OpenOperation::next_due);
                 let other = [
-                    self.due,
+                    self.time_limit.due,
                     children,
                     self.next_undo_retry(),
                     self.entity_due(),
@@ -389,7 +391,7 @@ impl Run {
         if self.limit_waits().next().is_some() {
             return Some(WakeSource::Limit);
         }
-        if self.open_children > 0 {
+        if self.children.open > 0 {
             return Some(WakeSource::Child);
         }
         if self.sent_requests().next().is_some() {

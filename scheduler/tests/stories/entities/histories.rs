@@ -181,7 +181,7 @@ impl History {
         match self.below(17) {
             0 | 1 => _ = self.send(withdraw_request(&recent)),
             2 => _ = self.send(send_request("ada", &recent)),
-            3 | 4 => _ = self.repair(EntityRepair::RefuseRequest(request(&recent))),
+            3 | 4 => _ = self.repair(EntityRepair::RefuseRequest(request_id(&recent))),
             5 => _ = self.replace_state(),
             6 | 7 => _ = self.send(change_run(&self.story, RunAction::Cancel)),
             8 => _ = self.send(change_run(&self.story, RunAction::Pause)),

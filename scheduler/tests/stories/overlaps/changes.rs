@@ -136,7 +136,7 @@ fn signals_and_requests_do_not_end_the_wait_and_stay_when_the_input_is_replaced(
     assert_eq!(story.status(&id(1)), Status::Scheduled);
     assert_eq!(send(&mut story, event(3, DEBOUNCE)), id(1));
     let run = story.live_run(&id(1));
-    assert_eq!((run.buffered.0, run.open_requests.list.len()), (1, 1));
+    assert_eq!((run.signals.buffered, run.open_requests.list.len()), (1, 1));
 }
 
 #[test]

@@ -61,7 +61,7 @@ fn any_other_use_of_the_id_of_an_event_is_a_conflict() {
         |start| start.digest = Digest(7),
         |start| start.workflow = name("billing"),
         |start| start.if_ended = IfEnded::NewGeneration,
-        |start| start.signal = Some((name("go"), requests::request_id("s1"), bytes("1"))),
+        |start| start.signal = Some((name("go"), request_id("s1"), bytes("1"))),
     ];
     for change in changes {
         let mut other = event(2, None);

@@ -107,7 +107,7 @@ impl Generator {
                     run: run.id.clone(),
                     version,
                     generation: run.generation,
-                    journal_rows: run.next_seq,
+                    journal_rows: run.journal.next_seq,
                     request: Some(request),
                     option: None,
                 }),

@@ -117,9 +117,12 @@ impl Generator {
     /// An Advance of a run that has a driver, with one mistake.
     fn invalid_advance(&mut self) -> Option<Advance> {
         let runs = self.open_runs();
-        let driven: Vec<_> = runs.iter().filter(|run| run.drive.is_some()).collect();
+        let driven: Vec<_> = runs
+            .iter()
+            .filter(|run| run.driver.lease.is_some())
+            .collect();
         let run = self.dice.choose(&driven)?;
-        let drive = run.drive?;
+        let drive = run.driver.lease?;
         let mut advance = Advance {
             run: run.id.clone(),
             fence: drive.fence,
@@ -145,8 +148,8 @@ impl Generator {
             }
             1 => operations.push(OperationKind::Record(large_payload())),
             2 => operations.push(OperationKind::Complete(large_payload())),
-            3 if run.next_seq.0.is_multiple_of(2) => {
-                operations.push(OperationKind::UndoTo(run.next_operation)); // names itself
+            3 if run.journal.next_seq.0.is_multiple_of(2) => {
+                operations.push(OperationKind::UndoTo(run.journal.next_operation)); // names itself
             }
             3 => {
                 operations.push(if self.swarm.has_folds() {

@@ -154,7 +154,7 @@ impl Generator {
         for _ in 0..self.dice.below(3) {
             let before = u32::try_from(operations.len()).expect("an Advance has few operations");
             if self.dice.chance(15) {
-                lost.push(OperationNo(run.next_operation.0 + before));
+                lost.push(OperationNo(run.journal.next_operation.0 + before));
             }
             operations.push(self.receive());
         }

@@ -25,7 +25,10 @@ impl Generator {
             return self.last_advance.clone();
         }
         let runs = self.open_runs();
-        let driven: Vec<_> = runs.iter().filter(|run| run.drive.is_some()).collect();
+        let driven: Vec<_> = runs
+            .iter()
+            .filter(|run| run.driver.lease.is_some())
+            .collect();
         let run = self.dice.choose(&driven)?;
         let advance = self.advance_of(run, &runs)?;
         self.last_advance = Some(advance.clone());
@@ -33,7 +36,7 @@ impl Generator {
     }
 
     fn advance_of(&mut self, run: &Run, runs: &[Arc<Run>]) -> Option<Advance> {
-        let drive = run.drive?;
+        let drive = run.driver.lease?;
         let number = next_advance(run)?;
         let seen = if self.dice.chance(80) {
             drive.delivery
@@ -308,7 +311,7 @@ fn last_fence(attempts: &Attempts) -> Option<Fence> {
 
 /// Many runs leave out more views than they can have warnings, and some of them twice.
 fn warnings(run: &Run, number: AdvanceNo) -> Vec<Warning> {
-    let view = run.next_operation.0 / 2;
+    let view = run.journal.next_operation.0 / 2;
     let has_warning = number.0 % 4 == 2;
     let warning = has_warning.then(|| Warning::new(&format!("view v{view}"), "it is too large"));
     warning.into_iter().collect()
@@ -317,7 +320,7 @@ fn warnings(run: &Run, number: AdvanceNo) -> Vec<Warning> {
 /// What a workflow function does not await any more, or undoes. The dice do not decide this, so that
 /// they choose the other commands as before.
 fn withdrawals_and_undos(run: &Run, runs: &[Arc<Run>]) -> Vec<OperationKind> {
-    let (next, seq) = (run.next_operation.0, run.next_seq.0);
+    let (next, seq) = (run.journal.next_operation.0, run.journal.next_seq.0);
     let kind_of = |operation: &OperationNo| run.open.get(operation).map(|open| &open.kind);
     match seq % 9 {
         _ if next == 0 => Vec::new(),
@@ -351,8 +354,12 @@ fn withdrawals_and_undos(run: &Run, runs: &[Arc<Run>]) -> Vec<OperationKind> {
 
 /// The number of the next Advance in the current drive.
 pub(in crate::sim::core_simulation) fn next_advance(run: &Run) -> Option<AdvanceNo> {
-    let fence = run.drive?.fence;
-    let last = run.last_advance.as_ref().filter(|last| last.fence == fence);
+    let fence = run.driver.lease?.fence;
+    let last = run
+        .driver
+        .last_advance
+        .as_ref()
+        .filter(|last| last.fence == fence);
     Some(AdvanceNo(last.map_or(1, |last| last.number.0 + 1)))
 }
 
@@ -376,7 +383,7 @@ pub(in crate::sim::core_simulation) fn next_operations(
     run: &Run,
     kinds: Vec<OperationKind>,
 ) -> Vec<Operation> {
-    let mut next = run.next_operation;
+    let mut next = run.journal.next_operation;
     let operations = kinds.into_iter().map(|kind| {
         // The keys of a handler follow from the occurrence, so each of its calls has another one.
         let occurrence = run

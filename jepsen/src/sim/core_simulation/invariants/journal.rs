@@ -288,7 +288,7 @@ impl InvariantChecker {
             return Ok(());
         };
         let expected: usize = observed.buffered_signals.values().map(VecDeque::len).sum();
-        let counted = run.buffered.0 as usize;
+        let counted = run.signals.buffered as usize;
         require!(
             expected == counted,
             "S12",

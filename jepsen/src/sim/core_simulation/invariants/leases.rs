@@ -52,7 +52,7 @@ pub(super) fn new_leases(write: &Write) -> Vec<Fence> {
 /// step and reports nothing. `run` still has the lease.
 fn is_dropped(run: &Run, fence: Fence) -> bool {
     let mut local_steps = run.steps().filter(|(_, step)| step.is_local());
-    run.drive.is_none() && local_steps.any(|(_, step)| step.attempts.is_leased_under(fence))
+    run.driver.lease.is_none() && local_steps.any(|(_, step)| step.attempts.is_leased_under(fence))
 }
 
 /// Whether a worker has returned a step, its run or everything, and said that the step had never begun. `run` still has

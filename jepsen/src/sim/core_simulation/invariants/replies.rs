@@ -317,9 +317,11 @@ impl InvariantChecker {
         );
         let mut writes = entry.writes.iter();
         let kept = writes.find_map(|write| match &write.after {
-            Some(Row::Run(run)) if run.id == *id && run.generation == generation => {
-                Some((run.next_seq.0, run.next_operation, run.folded.first_row.0))
-            }
+            Some(Row::Run(run)) if run.id == *id && run.generation == generation => Some((
+                run.journal.next_seq.0,
+                run.journal.next_operation,
+                run.journal.folded.first_row.0,
+            )),
             _ => None,
         });
         let (kept_rows, kept_below, fold_row) = kept.unwrap_or_default();

@@ -116,7 +116,9 @@ impl InvariantChecker {
                 // It was ending already, and waits for a step that does not stop.
                 let run = self.open_runs.get(&change.run);
                 let waits = run.is_some_and(|run| {
-                    run.is_ending() && run.is_paused_by_system() && run.stop_due.is_some()
+                    run.is_ending()
+                        && run.is_paused_by_system()
+                        && run.time_limit.stop_due.is_some()
                 });
                 (change, waits)
             }

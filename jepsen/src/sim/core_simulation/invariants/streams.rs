@@ -229,7 +229,7 @@ fn lost_attempt_of(run: &Run, emit: &Emit) -> Option<Work> {
         .into_iter()
         .chain(undo)
         .find(|(_, attempts)| attempts.has_lost(fence))?;
-    (!run.reports.contains(&fence)).then_some(work)
+    (!run.recent.reports.contains(&fence)).then_some(work)
 }
 
 fn check_readers_are_woken(id: &RunId, entry: &Observation<'_>) -> Result<(), Violation> {

@@ -152,7 +152,7 @@ impl InvariantChecker {
                     self.observe_handler(run, entry);
                 }
                 (Key::Run(id), after)
-                    if run_in(after.as_ref()).is_none_or(|run| run.drive.is_some()) =>
+                    if run_in(after.as_ref()).is_none_or(|run| run.driver.lease.is_some()) =>
                 {
                     self.check_list(id, entry)?;
                 }

@@ -31,11 +31,12 @@ impl InvariantChecker {
             let version = (run.workflow.clone(), run.version);
             let mut serving = self.sessions.values().filter(|session| {
                 let has_version = session.workflows.contains(&version);
-                has_version && session.protocol >= run.protocol && !session.leaving
+                has_version && session.protocol >= run.journal.protocol && !session.leaving
             });
             let is_served = serving.clone().next().is_some();
             require!(
-                !is_served || serving.any(|session| !run.refused_by.contains(&session.id)),
+                !is_served
+                    || serving.any(|session| !run.worker_failures.refused_by.contains(&session.id)),
                 "W2",
                 "run {} is ready, but all workers that serve it have refused it",
                 run.id
@@ -61,11 +62,13 @@ impl InvariantChecker {
         let has_registered = match work {
             Work::Run(_) => {
                 let version = (run.workflow.clone(), run.version);
-                session.workflows.contains(&version) && session.protocol >= run.protocol
+                session.workflows.contains(&version) && session.protocol >= run.journal.protocol
             }
             Work::Step(_, operation) => run.step(*operation).is_none_or(|step| {
                 if step.is_local() {
-                    run.drive.is_some_and(|drive| drive.session == session.id)
+                    run.driver
+                        .lease
+                        .is_some_and(|drive| drive.session == session.id)
                 } else {
                     let queue = step.queue.as_ref().unwrap_or(&run.queue);
                     has_step(queue, step.handler_name())

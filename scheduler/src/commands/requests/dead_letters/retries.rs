@@ -126,7 +126,10 @@ fn has_changed(rows: &impl ReadRows, run: &Run, code: WorkerCode) -> Result<bool
 /// Queues the next dead letters of an entity between two requests, if their code has changed.
 pub fn queue_next<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run) -> Result<(), Fault> {
     // A driver may have got later requests already.
-    let Some(mut retries) = retries_of(run).filter(|_| run.drive.is_none()).cloned() else {
+    let Some(mut retries) = retries_of(run)
+        .filter(|_| run.driver.lease.is_none())
+        .cloned()
+    else {
         return Ok(());
     };
     for code in std::mem::take(&mut retries.refused_by) {

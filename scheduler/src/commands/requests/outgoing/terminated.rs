@@ -60,8 +60,14 @@ pub(super) fn settle<R: Rows>(
         source == sent && (undo.withdrawn || undo.requested) && undo.attempts.is_none()
     };
     if let Some(mut run) = context.run(&request.sender)?.map(Arc::unwrap_or_clone) {
-        let source =
-            |operation| KeySource::find(run.generation, &run.kept, &run.unanswered, operation);
+        let source = |operation| {
+            KeySource::find(
+                run.generation,
+                &run.inherited.kept,
+                &run.inherited.unanswered,
+                operation,
+            )
+        };
         run.undos
             .retain(|undo| !is_needless(undo, source(undo.operation)));
         context.store_run(run);
@@ -95,6 +101,7 @@ pub(super) fn has_withdrawn(
     matches!(reply, RequestReply::Refusal { code, .. } if code == TIMED_OUT)
         && request.withdraw_at.is_none_or(|at| at > now)
         && run
+            .inherited
             .unanswered
             .iter()
             .any(|step| step.again == Some(operation))
@@ -107,7 +114,7 @@ pub(super) fn send_again<R: Rows>(
     operation: OperationNo,
     request: &OutgoingRequest,
 ) -> Result<(), Fault> {
-    run.unanswered.retain(|step| step.again != Some(operation));
+    run.inherited.drop_key(operation);
     let mut named = request.source.named;
     if let Some(named) = &mut named {
         named.round = context.key_round(&run.id, named.name)?.unwrap_or(0);

@@ -3,7 +3,6 @@
 use super::plan::scan_journal;
 use crate::{
     apply_context::ApplyContext,
-    commands::deploys::upgrade_at_fold::guard_state,
     entry::{Operation, Warning},
     ids::Name,
     reply::End,
@@ -21,14 +20,13 @@ pub(super) fn continue_from(run: &mut Run, earlier: &FinishedRun, journal: &Kept
     };
     let first_row = fold.journal.first_row;
     let rows = journal.rows.iter().map(|row| row.seq);
-    run.folded.kept_rows = rows.take_while(|seq| *seq < first_row).collect();
-    run.folded.first_row = first_row;
-    run.has_undoable_children |= fold.has_undoable_children;
-    for answer in &mut run.answers {
-        answer.folded_token = None; // it was deleted with its generation
+    run.journal.keep_fold(first_row, rows);
+    if fold.has_undoable_children {
+        run.children.set_undoable(true);
     }
+    run.recent.forget_tokens(); // they were deleted with their generation
     if run.version != earlier.version || fold.journal.guards_state {
-        guard_state(run);
+        run.journal.guard_state();
     }
     let had_undos = !fold.journal.kept_rows.is_empty() || fold.has_undoable_children;
     if had_undos && !matches!(earlier.end, End::Terminated { .. }) {

@@ -119,10 +119,13 @@ impl History {
             self.send(advance);
         }
         if let Some(run) = self.entity()
-            && let Some(drive) = run.drive.filter(|drive| drive.fence == lease.driver.fence)
+            && let Some(drive) = run
+                .driver
+                .lease
+                .filter(|drive| drive.fence == lease.driver.fence)
         {
             lease.driver.seen = drive.delivery.0;
-            lease.driver.next_operation = run.next_operation.0;
+            lease.driver.next_operation = run.journal.next_operation.0;
             if run.request_in_progress().is_none() {
                 (lease.in_progress, lease.offered) = (None, Vec::new());
             }

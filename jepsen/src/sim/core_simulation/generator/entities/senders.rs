@@ -40,7 +40,10 @@ impl Generator {
         let count = self.dice.below(2) + u64::from(run.awaits_nothing());
         for _ in 0..count {
             let before = u32::try_from(operations.len()).expect("an Advance has few operations");
-            let place = (run.id.clone(), OperationNo(run.next_operation.0 + before));
+            let place = (
+                run.id.clone(),
+                OperationNo(run.journal.next_operation.0 + before),
+            );
             let step = match self.entities.steps.get(&place) {
                 Some(earlier) if self.dice.chance(80) => earlier.clone(),
                 _ => self.new_step(run),
@@ -60,7 +63,11 @@ impl Generator {
             .entity
             .as_ref()
             .map_or(0, |entity| entity.first_operation.0 + 1);
-        let recent = run.next_operation.0.checked_sub(1 + self.dice.below_u32(3));
+        let recent = run
+            .journal
+            .next_operation
+            .0
+            .checked_sub(1 + self.dice.below_u32(3));
         let recent = OperationNo(recent.filter(|recent| *recent >= first)?);
         match self.dice.below(10) {
             0..2 => Some(OperationKind::Withdraw(Withdrawal {
