@@ -59,7 +59,7 @@ impl State {
             return waiting.any(|(attempt, is_ready)| *attempt == fence && !is_ready(self));
         };
         let run = self.rows.run(id).expect(READABLE);
-        let Some((run, drive)) = run.as_ref().and_then(|run| Some((run, run.drive?))) else {
+        let Some((run, drive)) = run.as_ref().and_then(|run| Some((run, run.driver.lease?))) else {
             return false;
         };
         // A driver keeps its lease while its steps run or wait for room. Running steps have leases of their own.
