@@ -17,7 +17,7 @@ pub(super) fn file(definitions: &Definitions) -> String {
         match definition {
             Definition::Alias(value) => lines.push(format!("{name}: TypeAlias = {}", hint(value))),
             Definition::Record(fields) if fields.is_empty() => {
-                lines.push(format!("class {name}(TypedDict): ..."))
+                lines.push(format!("class {name}(TypedDict): ..."));
             }
             Definition::Record(fields) => {
                 lines.push(format!("class {name}(TypedDict):"));

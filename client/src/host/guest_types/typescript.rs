@@ -14,10 +14,10 @@ pub(super) fn file(definitions: &Definitions) -> String {
         lines.push(String::new());
         match definition {
             Definition::Alias(value) => {
-                lines.push(format!("export type {name} = {};", annotation(value)))
+                lines.push(format!("export type {name} = {};", annotation(value)));
             }
             Definition::Record(fields) if fields.is_empty() => {
-                lines.push(format!("export type {name} = Record<string, never>;"))
+                lines.push(format!("export type {name} = Record<string, never>;"));
             }
             Definition::Record(fields) => {
                 lines.push(format!("export interface {name} {{"));
