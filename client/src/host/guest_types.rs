@@ -1,4 +1,4 @@
-//! Generates the types of both guests from the serde types of the protocol. `UPDATE=1` writes their files.
+//! Generates the types of both guests from the serde types of the protocol.
 
 mod model;
 mod python;
