@@ -359,7 +359,14 @@ async fn a_function_panics_with_a_slow_hook() {
     let running = RunningWorker::start(worker);
     let mut stream = node.welcomed(3).await;
     stream.send(To::Drive(drive("order-1", 5)));
-    let report = stream.advance().await;
+    let report = loop {
+        match stream.next().await {
+            Some(From::Advance(report)) => break report,
+            // On a busy machine, the hook takes so long that the worker has to keep its lease.
+            Some(From::Progress(_)) => {}
+            other => panic!("{other:?} is not an Advance"),
+        }
+    };
     let text = &report.panicked.as_ref().unwrap().message;
     assert!(text.contains("no such table"), "{text}");
     stream.answer_advance(&report, AdvanceOutcome::StaleFence, vec![]);
