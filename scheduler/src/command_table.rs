@@ -23,7 +23,7 @@ impl ClientCommand {
     #[rustfmt::skip] // so that most rows have one line
     pub fn info(&self) -> CommandInfo<'_> {
         match self {
-            // Clients start and change runs. The key of a start depends on the feature level: see `commands/start.rs`.
+            // Clients start and change runs. The key of a start depends on the feature level: see `commands/starts/start.rs`.
             Self::Start(start) => of_run("start", &start.run).recorded(start.workflow.as_str()).starts_runs(),
             Self::Signal(signal) => of_run("signal", &signal.run).recorded(signal.name.as_str()),
             // An entity gets requests without end, and its audit records would never expire.

@@ -133,7 +133,7 @@ impl Attempts {
     }
 
     pub fn send(&mut self, key: OutgoingKey) {
-        debug_assert!(self.sent().is_none(), "a request is sent twice");
+        debug_assert!(self.lease().is_none(), "a worker executes a request");
         self.count = self.count.saturating_add(1);
         self.state = AttemptState::Sent(key);
     }
