@@ -1,4 +1,6 @@
-//! What the commands do, by subject. A command loads rows, decides, and only then writes.
+//! What the commands do, by subject.
+//!
+//! A command loads rows, decides, and only then writes.
 //!
 //! A file whose first line begins with the name of a command applies this command. The other files have the rules that
 //! several commands share.

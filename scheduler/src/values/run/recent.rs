@@ -1,4 +1,4 @@
-//! `Recent`: the newest changes, reports and answers of a run, by which it recognizes repeats. Each list is bounded.
+//! `Recent`: the newest changes, reports and answers of a run, by which it recognizes repeats.
 
 use super::{FinishedRun, part};
 use crate::{
