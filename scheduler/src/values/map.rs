@@ -316,11 +316,12 @@ mod tests {
     fn many_or_large_outcomes_fill_a_row_of_the_journal() {
         let mut map = map(false);
         let large = Bytes::from(vec![b'1'; bounds::ITEM_BYTES_PER_ROW]);
-        map.end_item(OperationNo(5), Outcome::Done(large));
+        let item = map.begin_item();
+        map.end_item(item, Outcome::Done(large));
         assert!(map.take_full_row().is_some());
         for _ in 0..bounds::ITEMS_PER_ROW {
             assert_eq!(map.take_full_row(), None);
-            map.end_item(OperationNo(5), done());
+            map.end_item(item, done());
         }
         assert!(map.take_full_row().is_some());
     }
@@ -330,7 +331,8 @@ mod tests {
         for (unused, is_full) in [(1, false), (0, true)] {
             let message = "x".repeat(bounds::ITEM_BYTES_PER_ROW - "NO".len() - unused);
             let mut map = map(true);
-            map.end_item(OperationNo(5), failed(&message));
+            let item = map.begin_item();
+            map.end_item(item, failed(&message));
             assert_eq!(map.take_full_row().is_some(), is_full);
         }
     }
