@@ -110,6 +110,17 @@ impl<O> Start<O> {
         self
     }
 
+    #[cfg(feature = "host")]
+    pub(crate) fn with_output<T>(self) -> Start<T> {
+        Start {
+            caller: self.caller,
+            request: self.request,
+            signal_id: self.signal_id,
+            error: self.error,
+            output: PhantomData,
+        }
+    }
+
     /// Starts the run at this time instead of now.
     pub fn at(mut self, t: SystemTime) -> Self {
         self.request.at_unix_ms = t.duration_since(UNIX_EPOCH).map_or(1, millis);

@@ -28,6 +28,7 @@ use crate::{
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(super) enum Call {
     Start(NewRun),
+    Execute(NewRun),
     Request(NewRequest),
     Run {
         id: String,
@@ -283,6 +284,10 @@ impl Call {
     pub(super) async fn perform(self, client: &Client) -> Answer {
         match self {
             Self::Start(run) => answer(run.start(client).await?.id()),
+            Self::Execute(run) => {
+                let start = run.start(client).with_output::<Box<RawValue>>();
+                answer(Payload(Box::pin(start.result()).await?))
+            }
             Self::Request(request) => Box::pin(request.send(client)).await,
             Self::Run { id, request, call } => {
                 let run = client.run_json(&id).with(request, Run::under);

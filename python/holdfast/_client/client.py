@@ -145,16 +145,63 @@ class Client:
             ValueError: `overlap` is none of these rules.
         """
         start = self._start_fields(workflow, id, input, if_ended, options)
-        if rule := overlap_for_host(overlap):
-            start["overlap"] = rule
-        start |= {
-            "at_ms": ms(at),
-            "signal": signal and _signal_fields(self._connection, *signal),
-            "signal_id": id_text(signal_id),
-            "request": id_text(request),
-            "traceparent": traceparent,
-        }
+        start |= self._further_start_fields(at, overlap, signal, signal_id, request, traceparent)
         return Run(self._connection, self._connection.ask({"start": start}), workflow)
+
+    def execute(
+        self,
+        workflow: Workflow[In, Out],
+        id: Id,
+        input: In = None,  # type: ignore[assignment]
+        *,
+        at: datetime | None = None,
+        if_ended: IfEnded = "return_result",
+        overlap: Literal["wait", "skip", "latest", "cancel"] | Debounce = "wait",
+        signal: tuple[Signal[T], T] | None = None,
+        signal_id: Id | None = None,
+        request: Id | None = None,
+        traceparent: str | None = None,
+        **options: Unpack[StartOptions],
+    ) -> Out:
+        """Starts a run, waits for its end however long it takes, and returns its output.
+
+        It does the same as `start` and then `Run.result`, but usually needs one call to the cluster instead of two.
+        A client with a `timeout` makes both calls, because its timeout applies only to the start. The run continues if
+        the caller stops waiting.
+
+        Args:
+            workflow: The workflow.
+            id: The ID of the run. Repeating the call with it starts no second run, and returns the same output.
+            input: The input of the workflow.
+            at: The time at which the run begins. By default it begins now.
+            if_ended: What happens if a run with this ID has ended, as for `Client.start`.
+            overlap: What happens if an open run has the same `serial_key`, as for `Client.start`. The output is that of
+                the run that has taken the start.
+            signal: A signal and its value, which the run gets whether it is new or not.
+            signal_id: An ID for that signal. The run gets signals with the same ID only once.
+            request: An idempotency key. You need it to repeat a start with "new_generation" or "retry_failed" safely.
+            traceparent: The header `traceparent` of the request that has caused the start. The run joins its trace.
+            **options: See `StartOptions`. Its `timeout` limits the run. To limit only the wait, use `Run.result`.
+
+        Raises:
+            RunFailed: The run has failed, was cancelled or terminated, or has timed out.
+            ClientError: The cluster refuses the start, as for `Client.start`, or no node has answered.
+            BadValue: The input does not match its type, or cannot be stored as JSON without a change.
+            ValueError: `overlap` is none of the rules.
+
+        Example:
+            ```python
+            assert client.execute(checkout, "checkout-9", "9") == Receipt("receipt-9")
+            ```
+        """
+        start = self._start_fields(workflow, id, input, if_ended, options)
+        start |= self._further_start_fields(at, overlap, signal, signal_id, request, traceparent)
+        connection = self._connection
+        # One call reports neither when the start is stored, nor that the run is held, for which a test has to fail.
+        if connection.timeout_s is not None or connection.is_test:
+            return Run(connection, connection.ask({"start": start}), workflow).result()
+        text = connection.ask({"execute": start}, may_take_long=True)
+        return Run(connection, start["id"], workflow)._read_output(text)
 
     def collect(
         self,
@@ -479,6 +526,26 @@ class Client:
         text = self._connection.send(f"the input of workflow {workflow.name}", input, workflow._input)
         fields: wire.NewRun = options_for_host(options)
         return fields | {"workflow": workflow.name, "id": id_text(id), "input": text, "if_ended": if_ended}
+
+    def _further_start_fields(
+        self,
+        at: datetime | None,
+        overlap: Literal["wait", "skip", "latest", "cancel"] | Debounce,
+        signal: tuple[Signal[T], T] | None,
+        signal_id: Id | None,
+        request: Id | None,
+        traceparent: str | None,
+    ) -> Any:
+        """The fields that only `start` and `execute` have."""
+        rule = overlap_for_host(overlap)
+        fields = {
+            "at_ms": ms(at),
+            "signal": signal and _signal_fields(self._connection, *signal),
+            "signal_id": id_text(signal_id),
+            "request": id_text(request),
+            "traceparent": traceparent,
+        }
+        return {**fields, "overlap": rule} if rule else fields
 
     def _answer(self, token: str, answer: wire.WaitAnswer, by: str | None) -> None:
         self._connection.ask({"answer": {"token": token, "answer": answer, "by": by}})

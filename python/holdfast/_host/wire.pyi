@@ -187,6 +187,7 @@ class ChildRequest(TypedDict):
 
 class ClientCall(TypedDict):
     start: NotRequired[NewRun]
+    execute: NotRequired[NewRun]
     request: NotRequired[NewRequest]
     run: NotRequired[ClientCallRun]
     runs: NotRequired[Filter]

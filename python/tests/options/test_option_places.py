@@ -235,6 +235,7 @@ PLACES = [
     operation("unchecked"),
     Place("cx.fold", hf.Cx.fold, lambda s, o: s.run(lambda cx: cx.folded(int) or cx.fold(1, **o))),
     of_client(hf.Client.start, IDLE, "idle-1", overlap=("latest", "overlap:latest")),
+    of_client(hf.Client.execute, hf.Workflow("missing"), "idle-1", overlap=("latest", "overlap:latest")),
     Place(
         "Debounce",
         hf.Debounce,

@@ -21,8 +21,7 @@ async def main() -> None:
     async with hf.AsyncClient() as client, hf.Worker(steps, noop, queue="bench", slots=1024):
 
         async def execute(id: str, count: int) -> int:
-            run = await client.start(steps, id, count)
-            return await run.result()
+            return await client.execute(steps, id, count)
 
         await print_measurement(execute)
 

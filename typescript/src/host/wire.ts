@@ -218,6 +218,7 @@ export interface ChildRequest {
 
 export interface ClientCall {
   start?: NewRun;
+  execute?: NewRun;
   request?: NewRequest;
   run?: ClientCallRun;
   runs?: Filter;
