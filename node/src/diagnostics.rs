@@ -2,6 +2,7 @@
 
 #[cfg(not(holdfast_sim))]
 pub mod logs;
+mod moved_modules;
 pub(crate) mod problem_log;
 #[cfg(not(holdfast_sim))]
 pub mod recent_log;
