@@ -3,6 +3,11 @@
 //! The guest starts the host, and both call each other over its stdin and stdout. `docs/internals/guests.md` describes the calls.
 //! Workflow functions are in `cx::guest`.
 //!
+//! One thread, the *loop*, reads and writes frames, drives runs and waits for attempts, so that a step wakes few threads.
+//! Heartbeats and the renewals of leases have other threads, because a large value keeps the loop busy.
+//!
+//! Invariant: the loop never blocks for the guest, whose answer only the loop could read.
+//!
 //! Invariant: the host ends with its guest, at once and like a killed worker. It reports no open attempt as stopped,
 //! since it does not know how far the attempt has got.
 
@@ -13,6 +18,7 @@ pub(crate) mod first_protocol;
 #[cfg(test)]
 pub(crate) mod guest_types;
 mod messages;
+mod output;
 pub(crate) mod pipe;
 mod requests;
 mod schedules;
@@ -24,9 +30,9 @@ mod worker;
 
 use std::{
     collections::HashMap,
-    io::IsTerminal,
+    io::{self, IsTerminal},
     os::unix::process::parent_id,
-    panic::AssertUnwindSafe,
+    panic::{AssertUnwindSafe, resume_unwind},
     path::PathBuf,
     process::{ExitCode, exit},
     sync::{Arc, OnceLock},
@@ -37,7 +43,10 @@ use futures::FutureExt;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, value::RawValue};
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::{
+    runtime::{Builder, Handle, LocalRuntime, Runtime},
+    signal::unix::{SignalKind, signal},
+};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
@@ -61,7 +70,7 @@ use values::With;
 const PROTOCOLS: [u32; 2] = [1, 2];
 const FEATURES: [Feature; 2] = [Feature::LookAhead, Feature::ShuttingDown];
 const VERSION: &str = env!("CARGO_PKG_VERSION");
-/// How often the host checks that its guest exists. A fork of the guest may keep the pipe open.
+/// How often the host checks that its guest exists, and which leases to renew. A fork of the guest may keep the pipe open.
 const CHECK_GUEST_EVERY: Duration = Duration::from_millis(100);
 
 /// What the calls of a guest share.
@@ -74,6 +83,8 @@ pub(crate) struct Host {
     pub(crate) functions: Functions,
     /// Ends the calls of the guest that are not answered yet, by their ids.
     open_calls: Mutex<HashMap<u64, CancellationToken>>,
+    /// Performs the calls of a guest with a codec, because they block their thread until the codec has answered.
+    codec_runtime: OnceLock<Runtime>,
     client: OnceLock<Client>,
     test_cluster: OnceLock<TestCluster>,
     /// Cancelled when the guest asks its worker to shut down.
@@ -160,7 +171,7 @@ struct Connect {
 /// Serves the guest until it ends.
 #[expect(clippy::print_stderr, reason = "a person has started the program")]
 pub fn main() -> ExitCode {
-    if std::env::args_os().len() > 1 || std::io::stdin().is_terminal() {
+    if std::env::args_os().len() > 1 || io::stdin().is_terminal() || io::stdout().is_terminal() {
         eprintln!(
             "holdfast-host {VERSION}: the package of Holdfast for your language starts this program; it has no options"
         );
@@ -168,26 +179,22 @@ pub fn main() -> ExitCode {
     }
     holdfast_proto::name_lookup::restrict_if_static();
     let guest = parent_id();
-    let mut runtime = tokio::runtime::Builder::new_multi_thread();
-    let runtime = runtime.worker_threads(1).enable_all().build();
-    let runtime = runtime.expect("a thread can be started");
+    let runtime = LocalRuntime::new().expect("a runtime can be built");
     let _context = runtime.enter();
     // Terminals and supervisors signal both processes, and the guest decides what follows.
     let _ignored = [SignalKind::interrupt(), SignalKind::terminate()].map(signal);
     // Functions and calls report errors as panics, and their texts reach the guest or the cluster.
     std::panic::set_hook(Box::new(|_| {}));
-    runtime.spawn(async move {
+    let host = Host::start(Pipe::open().expect("stdout is open"));
+    let watched = Arc::clone(&host);
+    std::thread::spawn(move || {
         while parent_id() == guest {
-            tokio::time::sleep(CHECK_GUEST_EVERY).await;
+            watched.renew_leases();
+            std::thread::sleep(CHECK_GUEST_EVERY);
         }
         exit(0);
     });
-    let host = Host::start();
-    let on_read_key = |attempt| host.attempts.note_read_key(attempt);
-    let served = host.pipe.read(on_read_key, |id, call| {
-        let abandoned = host.open_calls.lock().entry(id).or_default().clone();
-        runtime.spawn(Arc::clone(&host).answer(id, call, abandoned));
-    });
+    let served = runtime.block_on(host.read_calls());
     if let Err(cause) = &served {
         eprintln!("holdfast-host: the guest has sent something that is no frame: {cause}");
     }
@@ -195,13 +202,13 @@ pub fn main() -> ExitCode {
 }
 
 impl Host {
-    fn start() -> Arc<Self> {
-        let pipe = Pipe::open();
+    fn start(pipe: Arc<Pipe>) -> Arc<Self> {
         pipe.notify(&HostCall::Hello {
             features: &FEATURES,
             protocols: &PROTOCOLS,
             version: VERSION,
         });
+        pipe.flush();
         let logs = Arc::clone(&pipe);
         notice::GUEST_LOG.get_or_init(|| {
             Box::new(move |level, text| {
@@ -216,10 +223,27 @@ impl Host {
             attempts: Attempts::default(),
             functions: Functions::default(),
             open_calls: Mutex::default(),
+            codec_runtime: OnceLock::new(),
             client: OnceLock::new(),
             test_cluster: OnceLock::new(),
             leaving: CancellationToken::new(),
         })
+    }
+
+    /// Returns when the guest has closed the pipe.
+    async fn read_calls(self: &Arc<Self>) -> io::Result<()> {
+        let on_read_key = |attempt| self.attempts.note_read_key(attempt);
+        let on_call = |id, call| {
+            let abandoned = self.open_calls.lock().entry(id).or_default().clone();
+            self.runtime_of_calls()
+                .spawn(Arc::clone(self).answer(id, call, abandoned));
+        };
+        self.pipe.read(on_read_key, on_call).await
+    }
+
+    fn runtime_of_calls(&self) -> Handle {
+        let runtime = self.codec_runtime.get();
+        runtime.map_or_else(Handle::current, |runtime| runtime.handle().clone())
     }
 
     pub(crate) fn speaks_first_protocol(&self) -> bool {
@@ -273,6 +297,9 @@ impl Host {
                 self.functions.keep_lease(function);
                 answer(())
             }
+            Call::Connect(settings) if settings.has_codec => {
+                self.connect_with_codec(settings).await
+            }
             Call::Connect(settings) => self.connect(settings).await,
             Call::Serve(spec) => self.serve(spec).await,
             Call::Leave {} => {
@@ -311,6 +338,21 @@ impl Host {
         }
         self.features.get_or_init(|| features);
         answer(())
+    }
+
+    async fn connect_with_codec(self: &Arc<Self>, settings: Connect) -> Answer {
+        let runtime = self.codec_runtime.get_or_init(|| {
+            let runtime = Builder::new_multi_thread()
+                .worker_threads(1)
+                .enable_all()
+                .build();
+            runtime.expect("a thread can be started")
+        });
+        let host = Arc::clone(self);
+        let connected = runtime.spawn(async move { host.connect(settings).await });
+        connected
+            .await
+            .unwrap_or_else(|task| resume_unwind(task.into_panic()))
     }
 
     async fn connect(&self, settings: Connect) -> Answer {

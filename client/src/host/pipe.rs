@@ -1,33 +1,39 @@
 //! `Pipe`: the frames between the host and its guest, with which each of them calls the other.
 //!
-//! Invariant: the thread that reads never waits for the one that writes. Otherwise two programs that write to full pipes
-//! would wait for each other forever.
+//! Invariant: reading never waits for writing. Otherwise two programs that write to full pipes would wait for each
+//! other forever.
 
 use std::{
     collections::HashMap,
     fs::File,
-    io::{self, BufReader, BufWriter, Read, Write},
+    io,
     os::fd::AsFd,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
-        mpsc::{Receiver, Sender, channel},
     },
 };
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
+use tokio::{
+    io::{AsyncRead, AsyncReadExt, BufReader},
+    net::unix::pipe::Receiver,
+};
 
-use super::error::{Answer, CallError};
+use super::{
+    error::{Answer, CallError},
+    output::Output,
+};
 
 /// The size of the buffer of a pipe in Linux.
-const BUFFER_BYTES: usize = 64 * 1024;
+pub(super) const BUFFER_BYTES: usize = 64 * 1024;
 
 type OnAnswer = Box<dyn FnOnce(Answer) + Send>;
 
 pub(crate) struct Pipe {
-    unsent: Sender<Vec<u8>>,
+    output: Arc<Output>,
     /// The calls that the guest has not answered, by their ids.
     open_calls: Mutex<HashMap<u64, OnAnswer>>,
     last_id: AtomicU64,
@@ -50,16 +56,18 @@ struct Frame<C> {
 }
 
 impl Pipe {
-    /// Starts the thread that writes to stdout.
-    pub(super) fn open() -> Arc<Self> {
-        let (unsent, frames) = channel();
-        // If it fails, the guest has ended, and `read` notices that.
-        std::thread::spawn(move || write_frames(&frames));
-        Arc::new(Self {
-            unsent,
+    /// Writes to stdout, with a task on the current runtime.
+    pub(super) fn open() -> io::Result<Arc<Self>> {
+        Ok(Arc::new(Self {
+            output: Output::start(io::stdout().as_fd().try_clone_to_owned()?)?,
             open_calls: Mutex::default(),
             last_id: AtomicU64::new(0),
-        })
+        }))
+    }
+
+    /// Writes the frames so far without the loop, as far as the guest has room for them.
+    pub(super) fn flush(&self) {
+        self.output.flush();
     }
 
     /// A number that no other call or function has.
@@ -67,7 +75,7 @@ impl Pipe {
         self.last_id.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    /// Calls the guest. `on_answer` runs on the thread that reads, and must not wait.
+    /// Calls the guest. `on_answer` runs on the loop, and must not wait.
     pub(crate) fn call(
         &self,
         id: u64,
@@ -99,21 +107,17 @@ impl Pipe {
             read_key: false,
         };
         let json = serde_json::to_vec(&frame).expect("frames are always JSON");
-        assert!(
-            u32::try_from(json.len()).is_ok(),
-            "a message to the guest has more than 4 GiB"
-        );
-        drop(self.unsent.send(json)); // the guest may have ended
+        self.output.send(&json);
     }
 
     /// Reads stdin to its end, and passes each call of the guest on.
-    pub(super) fn read(
+    pub(super) async fn read(
         &self,
         on_read_key: impl Fn(u64),
         on_call: impl Fn(u64, Box<RawValue>),
     ) -> io::Result<()> {
-        let mut input = BufReader::with_capacity(BUFFER_BYTES, io::stdin().lock());
-        while let Some(json) = read_frame(&mut input) {
+        let mut input = BufReader::with_capacity(BUFFER_BYTES, stdin()?);
+        while let Some(json) = read_frame(&mut input).await {
             let frame: Frame<Box<RawValue>> = serde_json::from_slice(&json)?;
             let id = frame.id.ok_or_else(|| io::Error::other("it has no id"))?;
             if let Some(call) = frame.call {
@@ -133,28 +137,23 @@ impl Pipe {
     }
 }
 
-/// None: the guest has ended, maybe in the middle of a frame.
-fn read_frame(input: &mut impl Read) -> Option<Vec<u8>> {
-    let mut length = [0; 4];
-    input.read_exact(&mut length).ok()?;
-    let length = u32::from_be_bytes(length) as usize;
-    let mut json = Vec::with_capacity(length.min(BUFFER_BYTES));
-    let read = input.take(length as u64).read_to_end(&mut json).ok()?;
-    (read == length).then_some(json)
+/// Tokio's own stdin would read on another thread.
+fn stdin() -> io::Result<Box<dyn AsyncRead + Unpin>> {
+    let stdin = io::stdin().as_fd().try_clone_to_owned()?;
+    rustix::io::ioctl_fionbio(&stdin, true)?;
+    // Node.js passes a socket, which is read like a pipe. The system cannot wait for a file, such as /dev/null.
+    Ok(
+        match Receiver::from_owned_fd_unchecked(stdin.try_clone()?) {
+            Ok(pipe) => Box::new(pipe),
+            Err(_) => Box::new(tokio::fs::File::from_std(File::from(stdin))),
+        },
+    )
 }
 
-/// Writes frames that are waiting together.
-fn write_frames(frames: &Receiver<Vec<u8>>) -> io::Result<()> {
-    // `Stdout` would look for the ends of lines.
-    let stdout = File::from(io::stdout().as_fd().try_clone_to_owned()?);
-    let mut output = BufWriter::with_capacity(BUFFER_BYTES, stdout);
-    while let Ok(first) = frames.recv() {
-        for json in std::iter::once(first).chain(frames.try_iter()) {
-            let length = u32::try_from(json.len()).map_err(io::Error::other)?;
-            output.write_all(&length.to_be_bytes())?;
-            output.write_all(&json)?;
-        }
-        output.flush()?;
-    }
-    Ok(())
+/// None: the guest has ended, maybe in the middle of a frame.
+async fn read_frame(input: &mut (impl AsyncRead + Unpin)) -> Option<Vec<u8>> {
+    let length = input.read_u32().await.ok()? as usize;
+    let mut json = Vec::with_capacity(length.min(BUFFER_BYTES));
+    let read = input.take(length as u64).read_to_end(&mut json).await;
+    (read.ok()? == length).then_some(json)
 }

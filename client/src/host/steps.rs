@@ -27,7 +27,7 @@ use crate::{
 };
 
 /// How often the guest learns how long an attempt may continue.
-const RENEW_EVERY: Duration = Duration::from_millis(250);
+const RENEW_EVERY: Duration = Duration::from_millis(200);
 /// The longest time that the guest is promised. It has to notice soon if this process is frozen.
 const LEASE_MAX: Duration = Duration::from_secs(60);
 
@@ -38,7 +38,12 @@ const TRACEBACK_BYTES_MAX: usize = 4 * 1024;
 
 /// The attempts that the guest is executing, by the ids of their calls.
 #[derive(Default)]
-pub(super) struct Attempts(Mutex<HashMap<u64, StepCx>>);
+pub(super) struct Attempts(Mutex<HashMap<u64, Executing>>);
+
+struct Executing {
+    cx: StepCx,
+    renewed_at: Instant,
+}
 
 /// Where the guest finds the code of a step.
 #[derive(Clone, Copy, Serialize)]
@@ -124,7 +129,11 @@ impl Host {
     pub(crate) async fn execute(&self, body: Body, input: &str, cx: StepCx) -> StepResult<Raw> {
         cx.0.is_in_guest.store(true, Ordering::Relaxed);
         let id = self.pipe.new_id();
-        self.attempts.0.lock().insert(id, cx.clone());
+        let executing = Executing {
+            cx: cx.clone(),
+            renewed_at: Instant::now(),
+        };
+        self.attempts.0.lock().insert(id, executing);
         let mut open = OpenAttempt {
             host: self,
             id,
@@ -158,7 +167,7 @@ impl Host {
         let answer = tokio::select! {
             biased;
             answer = answered => answer.expect("the pipe keeps a call until it is answered"),
-            _ = async { tokio::join!(shutdown, stop, self.renew(id, &cx)) } => unreachable!(),
+            _ = async { tokio::join!(shutdown, stop, std::future::pending::<()>()) } => unreachable!(),
         };
         open.is_answered = true;
         self.read_outcome(answer, &cx)
@@ -198,16 +207,19 @@ impl Host {
         }
     }
 
-    /// Never returns.
-    async fn renew(&self, attempt: u64, cx: &StepCx) {
-        loop {
-            tokio::time::sleep(RENEW_EVERY).await;
-            let renew = HostCall::Renew {
-                attempt,
-                lease_end_ms: lease_end_ms(cx),
-            };
-            self.pipe.notify(&renew);
+    /// Sends the new ends of the leases that are due. It does not need the loop.
+    pub(super) fn renew_leases(&self) {
+        let now = Instant::now();
+        for (attempt, executing) in &mut *self.attempts.0.lock() {
+            if executing.renewed_at + RENEW_EVERY <= now {
+                executing.renewed_at = now;
+                self.pipe.notify(&HostCall::Renew {
+                    attempt: *attempt,
+                    lease_end_ms: lease_end_ms(&executing.cx),
+                });
+            }
         }
+        self.pipe.flush();
     }
 }
 
@@ -237,15 +249,18 @@ async fn emit(cx: &StepCx, stream: &str, pieces: &[Payload]) -> StepResult<()> {
 }
 
 impl Attempts {
+    fn cx_of(&self, attempt: u64) -> Option<StepCx> {
+        Some(self.0.lock().get(&attempt)?.cx.clone())
+    }
+
     pub(super) fn note_read_key(&self, attempt: u64) {
-        if let Some(cx) = self.0.lock().get(&attempt) {
+        if let Some(cx) = self.cx_of(attempt) {
             cx.0.has_read_key.store(true, Ordering::Relaxed);
         }
     }
 
     pub(super) async fn perform(&self, attempt: u64, call: Call) -> Answer {
-        let cx = self.0.lock().get(&attempt).cloned();
-        let cx = cx.ok_or(StepError::Stopped)?;
+        let cx = self.cx_of(attempt).ok_or(StepError::Stopped)?;
         match call {
             Call::Heartbeat { progress } => answer(cx.heartbeat(progress.0).await?),
             Call::Save { value } => answer(cx.save(&value.0).await?),

@@ -1,6 +1,6 @@
 //! The calls with which the test kit of a guest controls a `TestCluster`.
 
-use std::sync::Arc;
+use std::{panic::resume_unwind, sync::Arc};
 
 use serde::Deserialize;
 
@@ -97,7 +97,9 @@ impl Call {
             Self::CrashAt { commit, moment } => cluster()?.crash_at(commit, moment),
             Self::Replay { worker, exported } => {
                 let worker = host.worker(worker)?;
-                let replayed = tokio::task::block_in_place(|| testing::replay(&worker, &exported));
+                let replayed =
+                    tokio::task::spawn_blocking(move || testing::replay(&worker, &exported)).await;
+                let replayed = replayed.unwrap_or_else(|task| resume_unwind(task.into_panic()));
                 replayed.map_err(|misfit| CallError::new(Kind::Misfit, misfit))?;
             }
         }

@@ -3,12 +3,15 @@
 //! Workflow functions run outside of any async runtime. If one blocks the thread, `FunctionWatchdog` notices it and
 //! another thread takes over. That thread reports what is in the outboxes of the runs, and replays their functions from
 //! the journals.
+//!
+//! The functions of a guest run in another process, and cannot block the thread. So a host uses its loop instead.
 
 use std::{
+    future::poll_fn,
     mem,
     panic::{AssertUnwindSafe, catch_unwind},
     rc::Rc,
-    sync::{Arc, atomic::AtomicI64, mpsc::Receiver},
+    sync::{Arc, atomic::AtomicI64},
     time::{Duration, SystemTime},
 };
 
@@ -17,7 +20,7 @@ use holdfast_proto::{
     v1::{self, from_worker::Message},
 };
 use parking_lot::Mutex;
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc::UnboundedReceiver, oneshot};
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -29,7 +32,7 @@ use super::{
     metrics::RunMetrics,
     registry::Registry,
     stream_message::StreamMessage,
-    stuck::end_after_panic,
+    stuck::{end_after_panic, guard},
     suspended_runs::SuspendedRuns,
     undecodable,
 };
@@ -42,7 +45,7 @@ use crate::{
 
 /// Starts the driver thread. The receiver is notified when the last driver thread has ended.
 pub(super) fn start(
-    inbox: Receiver<ToDriver>,
+    inbox: UnboundedReceiver<ToDriver>,
     registry: Arc<Registry>,
     nodes: NodeSender,
     executor: Executor,
@@ -66,7 +69,11 @@ pub(super) fn start(
         returned: Mutex::default(),
         ended: Mutex::new(Some(ended)),
     });
-    let tracker = DriverThread::start(&shared, None);
+    let tracker = if shared.registry.drives_on_loop {
+        DriverThread::start_on_loop(&shared)
+    } else {
+        DriverThread::start(&shared, None)
+    };
     let of_watchdog = Arc::clone(&shared);
     let replace_thread =
         move |blocked: &RunKey| DriverThread::start(&shared, Some(blocked.clone()));
@@ -84,7 +91,7 @@ struct Shared {
     spans: Option<Arc<Spans>>,
     /// Cancelled when the worker stops taking new work.
     shutting_down: CancellationToken,
-    inbox: Mutex<Receiver<ToDriver>>,
+    inbox: Mutex<UnboundedReceiver<ToDriver>>,
     /// Not `None` once the worker shuts down.
     left_steps: Mutex<LeftSteps>,
     protocols: Protocols,
@@ -102,7 +109,7 @@ struct Shared {
 impl Shared {
     /// Waits for the next message. None: all senders were dropped.
     fn receive(&self) -> Option<ToDriver> {
-        self.inbox.lock().recv().ok()
+        self.inbox.lock().blocking_recv()
     }
 
     /// Returns the next message if it has arrived already.
@@ -148,6 +155,8 @@ struct DriverThread {
     tracker: Arc<PollTracker>,
     /// Drivers are large, and each is moved several times.
     driven: ByRun<Box<Driver>>,
+    /// The runs whose steps have ended during the present batch of messages.
+    with_results: Vec<RunKey>,
     suspended: SuspendedRuns,
     /// Runs that were cancelled while they were suspended, until their guests have answered.
     cancelled: ByRun<Box<Driver>>,
@@ -161,28 +170,49 @@ struct DriverThread {
 }
 
 impl DriverThread {
+    fn new(shared: Arc<Shared>, tracker: Arc<PollTracker>) -> Self {
+        tracker.track_this_thread();
+        Self {
+            shared,
+            tracker,
+            driven: ByRun::default(),
+            with_results: Vec::new(),
+            suspended: SuspendedRuns::default(),
+            cancelled: ByRun::default(),
+            unconfirmed_stops: Vec::new(),
+            flushes: Vec::new(),
+            metrics: RunMetrics::default(),
+            outdated: LastingProblem::after(Duration::ZERO),
+        }
+    }
+
     /// Starts a thread. If a run has blocked the previous thread, the new one takes over all of its runs.
     fn start(shared: &Arc<Shared>, blocked_by: Option<RunKey>) -> Arc<PollTracker> {
         let tracker = Arc::<PollTracker>::default();
         let (shared, thread_tracker) = (Arc::clone(shared), Arc::clone(&tracker));
         start_thread(move || {
-            thread_tracker.track_this_thread();
-            let mut thread = Self {
-                shared,
-                tracker: thread_tracker,
-                driven: ByRun::default(),
-                suspended: SuspendedRuns::default(),
-                cancelled: ByRun::default(),
-                unconfirmed_stops: Vec::new(),
-                flushes: Vec::new(),
-                metrics: RunMetrics::default(),
-                outdated: LastingProblem::after(Duration::ZERO),
-            };
+            let mut thread = Self::new(shared, thread_tracker);
             if let Some(run) = blocked_by {
                 thread.take_over(&run);
             }
-            thread.run();
+            while let Some(first) = thread.shared.receive() {
+                thread.handle_all(first);
+            }
+            thread.end();
         });
+        tracker
+    }
+
+    /// Starts a task on the loop of a host, which is the calling thread.
+    fn start_on_loop(shared: &Arc<Shared>) -> Arc<PollTracker> {
+        let tracker = Arc::new(PollTracker::of_host());
+        let mut task = Self::new(Arc::clone(shared), Arc::clone(&tracker));
+        tokio::task::spawn_local(guard(async move {
+            while let Some(first) = poll_fn(|cx| task.shared.inbox.lock().poll_recv(cx)).await {
+                task.handle_all(first);
+            }
+            task.end();
+        }));
         tracker
     }
 
@@ -200,32 +230,32 @@ impl DriverThread {
         }
     }
 
-    /// Handles messages until all senders are dropped.
-    fn run(mut self) {
-        let mut with_results: Vec<RunKey> = Vec::new();
-        while let Some(first) = self.shared.receive() {
-            self.handle(first, &mut with_results);
-            while let Some(next) = self.shared.try_receive() {
-                self.handle(next, &mut with_results);
-            }
-            // Results that have arrived together are sent together.
-            for key in with_results.drain(..) {
-                if let Some(driver) = self.driven.get_mut(&key) {
-                    let advance = driver.next_advance();
-                    self.send_advance(&key, advance);
-                }
-            }
-            self.metrics.set(self.driven.len(), self.suspended.len());
-            // Thousands of runs may be driven, and this thread gets several messages for each of them.
-            let is_awaited = !self.flushes.is_empty();
-            let mut driven = self.driven.values();
-            if is_awaited && driven.all(|driver| driver.has_recorded_results()) {
-                let all_recorded = self.shared.returned.lock().is_empty();
-                for flush in self.flushes.drain(..) {
-                    let _ = flush.send(all_recorded); // the receiver may have given up
-                }
+    /// Handles a message, and all that have arrived behind it.
+    fn handle_all(&mut self, first: ToDriver) {
+        self.handle(first);
+        while let Some(next) = self.shared.try_receive() {
+            self.handle(next);
+        }
+        // Results that have arrived together are sent together.
+        for key in mem::take(&mut self.with_results) {
+            if let Some(driver) = self.driven.get_mut(&key) {
+                let advance = driver.next_advance();
+                self.send_advance(&key, advance);
             }
         }
+        self.metrics.set(self.driven.len(), self.suspended.len());
+        // Thousands of runs may be driven, and this thread gets several messages for each of them.
+        let is_awaited = !self.flushes.is_empty();
+        let mut driven = self.driven.values();
+        if is_awaited && driven.all(|driver| driver.has_recorded_results()) {
+            let all_recorded = self.shared.returned.lock().is_empty();
+            for flush in self.flushes.drain(..) {
+                let _ = flush.send(all_recorded); // the receiver may have given up
+            }
+        }
+    }
+
+    fn end(self) {
         let ended = self.shared.ended.lock().take();
         drop(self); // destructors of workflow functions run before the thread reports its end
         if let Some(ended) = ended {
@@ -233,7 +263,7 @@ impl DriverThread {
         }
     }
 
-    fn handle(&mut self, message: ToDriver, with_results: &mut Vec<RunKey>) {
+    fn handle(&mut self, message: ToDriver) {
         match message {
             ToDriver::Protocol(partition, protocol) => self.set_protocol(partition, protocol),
             ToDriver::Drive(partition, drive) => self.drive(partition, drive),
@@ -250,7 +280,7 @@ impl DriverThread {
                 if let Some(driver) = self.driven.get_mut(&key) {
                     driver.leave_if_handed_over(&result);
                     driver.add_result(result);
-                    with_results.push(key);
+                    self.with_results.push(key);
                 }
             }
             ToDriver::Turned(key) => self.handle_turned(key),

@@ -44,6 +44,8 @@ const REPLACED_MAX: u32 = 4;
 /// Tracks in which code of the program a driver thread is.
 #[derive(Default)]
 pub(super) struct PollTracker {
+    /// The thread is the loop of a host. It only converts values, and cannot be replaced.
+    is_of_host: bool,
     current: Mutex<CurrentPoll>,
     /// The thread sets it when it starts.
     clock: Mutex<Option<ThreadClock>>,
@@ -70,6 +72,7 @@ struct CurrentPoll {
 enum Blocked {
     ByFunction(Arc<RunKey>),
     ByCodec(Arc<RunKey>),
+    InHost(Arc<RunKey>),
 }
 
 /// The thread is inside code of the program until this guard is dropped.
@@ -89,6 +92,13 @@ impl Drop for InsideProgram<'_> {
 }
 
 impl PollTracker {
+    pub(super) fn of_host() -> Self {
+        Self {
+            is_of_host: true,
+            ..Self::default()
+        }
+    }
+
     pub(super) fn track_this_thread(&self) {
         *self.clock.lock() = Some(ThreadClock::of_this_thread());
         panic_hook::watch();
@@ -136,7 +146,7 @@ impl PollTracker {
         }
         let mut current = self.current.lock();
         let run = current.run.clone()?;
-        let is_converting = self.is_converting.load(Ordering::Relaxed);
+        let is_converting = self.is_of_host || self.is_converting.load(Ordering::Relaxed);
         let (checks, max) = if current.is_in_codec || is_converting || is_in_panic_hook {
             (&self.conversion_checks, CONVERSION_CHECKS_MAX)
         } else {
@@ -147,6 +157,9 @@ impl PollTracker {
         }
         if current.is_in_codec {
             return Some(Blocked::ByCodec(run));
+        }
+        if self.is_of_host {
+            return Some(Blocked::InHost(run));
         }
         current.is_replaced = true;
         Some(Blocked::ByFunction(run))
@@ -254,6 +267,13 @@ impl FunctionWatchdog {
             let run = match self.tracker.check() {
                 None => continue,
                 Some(Blocked::ByFunction(run)) => run,
+                Some(Blocked::InHost(run)) => {
+                    (self.give_up)(&format!(
+                        "this host ends, because it hangs in run {}",
+                        run.run
+                    ));
+                    continue;
+                }
                 Some(Blocked::ByCodec(run)) => {
                     (self.give_up)(&explain_codec(&run.run));
                     continue;
@@ -325,6 +345,15 @@ mod tests {
         let tracker = Arc::<PollTracker>::default();
         std::mem::forget(tracker.enter(&key(run)));
         tracker
+    }
+
+    #[test]
+    fn the_loop_of_a_host_has_the_time_of_a_conversion_and_is_never_replaced() {
+        let tracker = PollTracker::of_host();
+        std::mem::forget(tracker.enter(&key("large")));
+        assert!((0..CONVERSION_CHECKS_MAX).all(|_| tracker.check().is_none()));
+        assert_eq!(tracker.check(), Some(Blocked::InHost(key("large"))));
+        assert!(!tracker.current.lock().is_replaced);
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,12 +1,6 @@
 //! Messages between the threads of a worker: to the work streams, and to the driver thread.
 
-use std::{
-    collections::HashMap,
-    sync::{
-        Arc,
-        mpsc::{Receiver, Sender, channel},
-    },
-};
+use std::{collections::HashMap, sync::Arc};
 
 use foldhash::fast::RandomState;
 use holdfast_proto::v1;
@@ -121,11 +115,11 @@ pub(crate) enum ToDriver {
 
 /// Sends messages to the driver thread.
 #[derive(Clone)]
-pub(crate) struct DriverSender(Sender<ToDriver>);
+pub(crate) struct DriverSender(mpsc::UnboundedSender<ToDriver>);
 
 impl DriverSender {
-    pub(crate) fn new() -> (Self, Receiver<ToDriver>) {
-        let (sender, receiver) = channel();
+    pub(crate) fn new() -> (Self, mpsc::UnboundedReceiver<ToDriver>) {
+        let (sender, receiver) = mpsc::unbounded_channel();
         (Self(sender), receiver)
     }
 

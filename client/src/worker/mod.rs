@@ -29,7 +29,7 @@ mod shares;
 mod signal_shapes;
 mod stream;
 mod stream_message;
-mod stuck;
+pub(crate) mod stuck;
 mod suspended_runs;
 #[cfg(feature = "testing")]
 pub(crate) mod test_process;
@@ -326,6 +326,7 @@ impl Worker {
         let guest = std::os::unix::process::parent_id();
         self.registry.name = registry::name_of_process(&self.registry.queue, guest);
         self.registry.guest = Some(sdk);
+        self.registry.drives_on_loop = !self.client.caller().payloads().has_codec();
         self.if_stuck(Stuck::GoOn)
     }
 

@@ -64,6 +64,8 @@ pub(super) struct Registry {
     pub(super) name: String,
     /// The SDK of the program in another language that executes the functions, such as `python/0.2.0`.
     pub(super) guest: Option<String>,
+    /// The loop of a host takes the place of the driver thread. A codec would block it.
+    pub(super) drives_on_loop: bool,
     /// The clock that workflow functions read. None: that of this machine.
     pub(super) clock: Option<Clock>,
     /// Identifies this process. With it, nodes distinguish a worker that reconnects from one that was restarted.
@@ -96,6 +98,7 @@ impl Registry {
             limits: Vec::new(),
             name: name_of_process(queue, std::process::id()),
             guest: None,
+            drives_on_loop: false,
             clock: None,
             process: Uuid::new_v4().to_string(),
             client: None,
@@ -140,6 +143,7 @@ impl Registry {
             limits: self.limits.clone(),
             name: self.name.clone(),
             guest: self.guest.clone(),
+            drives_on_loop: false, // the process has a runtime of its own, which a kill ends
             clock: Some(clock),
             client: self.client.as_ref().map(Client::with_new_connections),
             unattached: watch::Sender::new(None),

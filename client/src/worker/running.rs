@@ -2,7 +2,6 @@
 
 use std::{
     collections::HashMap,
-    panic::AssertUnwindSafe,
     sync::{Arc, atomic::AtomicI64},
     time::{Duration, Instant},
 };
@@ -32,7 +31,7 @@ use super::{
     runtime_watchdog,
     shares::Shares,
     stream::{HeldRuns, PartitionStream, PendingSaves},
-    stuck::{Stuck, end_after_panic},
+    stuck::{Stuck, guard},
 };
 use crate::{call::Caller, error::ClientError, notice, step_cx::App};
 
@@ -145,7 +144,8 @@ impl Parts {
             (stream, self.lease_watchdog(partition, on_overrun))
         };
         let (streams, lease_watchdogs) = (1..).zip(inboxes).map(of_partition).unzip();
-        let steps = Handle::current();
+        // No step runs on the loop of a host.
+        let steps = (!self.registry.drives_on_loop).then(Handle::current);
         std::thread::Builder::new()
             .name("holdfast-stream".to_owned())
             .spawn(move || run_streams(streams, lease_watchdogs, function_watchdog, steps))
@@ -316,18 +316,11 @@ fn new_runtime() -> Runtime {
         .expect("a runtime with one thread can be built")
 }
 
-/// Ends the process if a part of the worker panics.
-async fn guard(part: impl Future<Output = ()>) {
-    if let Err(panic) = AssertUnwindSafe(part).catch_unwind().await {
-        end_after_panic(&*panic);
-    }
-}
-
 fn run_streams(
     streams: Vec<PartitionStream>,
     lease_watchdogs: Vec<LeaseWatchdog>,
     function_watchdog: FunctionWatchdog,
-    steps: Handle,
+    steps: Option<Handle>,
 ) {
     let runtime = new_runtime();
     runtime.block_on(async {
@@ -338,8 +331,10 @@ fn run_streams(
         let tasks: Vec<_> = streams.chain(watchdogs).collect();
         // It has to run as long as the streams, because new sessions and the shutdown wait for the driver thread.
         drop(tokio::spawn(guard(function_watchdog.run())));
-        let runtime_watchdog = runtime_watchdog::run(steps, notice::threads_blocked);
-        drop(tokio::spawn(runtime_watchdog));
+        if let Some(steps) = steps {
+            let runtime_watchdog = runtime_watchdog::run(steps, notice::threads_blocked);
+            drop(tokio::spawn(runtime_watchdog));
+        }
         futures::future::join_all(tasks).await;
     });
     runtime.shutdown_background(); // a thread may still look up the name of a node that is out of reach

@@ -1,6 +1,8 @@
 //! `Stuck`: what a worker does when user code blocks its threads.
 
-use std::{any::Any, sync::Arc};
+use std::{any::Any, panic::AssertUnwindSafe, sync::Arc};
+
+use futures::FutureExt;
 
 use super::lease_watchdog::OnOverrun;
 use crate::{error, notice};
@@ -41,7 +43,7 @@ impl Stuck {
 }
 
 /// Ends the process. Its supervisor restarts it, and the cluster gives its work to other workers in the meantime.
-pub(super) fn end_process(reason: &str) {
+pub(crate) fn end_process(reason: &str) {
     holdfast_proto::stderr::write(format!("holdfast: {reason}\n").as_bytes());
     holdfast_proto::stderr::flush();
     std::process::exit(EXIT_CODE);
@@ -54,4 +56,11 @@ pub(super) fn end_after_panic(panic: &(dyn Any + Send)) {
     end_process(&format!(
         "this worker ends, because a part of it panicked: {reason}"
     ));
+}
+
+/// Ends the process if a part of the worker panics.
+pub(super) async fn guard(part: impl Future<Output = ()>) {
+    if let Err(panic) = AssertUnwindSafe(part).catch_unwind().await {
+        end_after_panic(&*panic);
+    }
 }
