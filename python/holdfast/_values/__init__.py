@@ -60,6 +60,8 @@ def send(what: str, value: object, converter: Converter, *, has_codec: bool) -> 
 
 def warn_of_losses(what: str, encoded: Encoded, *, is_whole: bool = False) -> None:
     """`is_whole` says that the caller sends `whole_text`."""
+    if not (encoded.losses or encoded.lost_attributes or encoded.flaws):
+        return
     if encoded.kept_text == encoded.whole_text:
         note = ""
     elif is_whole or encoded.text == encoded.whole_text:

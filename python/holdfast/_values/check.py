@@ -3,8 +3,9 @@
 import json
 import os
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any
 
 from .compare import differences
 from .converter import Converter, Reading
@@ -17,7 +18,8 @@ STORE_ALL_FIELDS = "HOLDFAST_STORE_ALL_FIELDS"
 _LOSSES_MAX = 5
 
 
-class Encoded(NamedTuple):
+@dataclass(slots=True)
+class Encoded:
     text: str
     is_new_form: bool
     """Release 0.2.0 writes another text."""
@@ -46,7 +48,7 @@ def encode(
     Without `must_fit`, receivers may use another type, so a value that the converter cannot read has only a flaw.
     `read` is what the receiver calls in place of `decode`. If it may change any value, it needs `always_checks`.
     """
-    writing = Writing(has_codec, needs_check=always_checks)
+    writing = Writing(has_codec, always_checks)
     losses: Sequence[BadValue] = ()
     try:
         text = kept = whole_text = _to_text(converter.write(value, writing), writing)
@@ -64,7 +66,7 @@ def encode(
 
 def _to_text(plain: object, writing: Writing) -> str:
     text = dumps(plain)
-    if not has_halves(text):
+    if text.isascii() or not has_halves(text):
         return text
     writing.flaws += flaws_of_halves(plain)
     writing.is_new_form = True
@@ -117,7 +119,8 @@ def read_exactly(text: str, converter: Converter) -> tuple[Any, bool]:
 
 def parse(text: str, converter: Converter) -> tuple[Any, Reading]:
     """Returns the arguments for `converter.read`."""
-    reading = Reading(has_marks='"$' in text)
+    has_marks = '"$' in text
+    reading = Reading(has_marks)
     has_fractions = converter.reads_digits and ("." in text or "e" in text or "E" in text)
     plain = json.loads(text, parse_float=reading.parse_float) if has_fractions else loads(text)
     return plain, reading

@@ -5,6 +5,7 @@ from collections import abc, deque
 from collections.abc import Iterator
 from datetime import datetime, time
 from decimal import Decimal
+from functools import lru_cache
 from inspect import getattr_static
 from pathlib import PurePath
 from typing import Any, NamedTuple
@@ -17,6 +18,8 @@ from .plain import dumps, is_secret, to_plain
 _CHANGED = "would arrive with another value"
 _CHANGED_IN_CLASS = f"{_CHANGED}, because its class changes it or leaves it out when it is written or read"
 _MISSING = object()
+_PRIMITIVES = frozenset({type(None), bool, int, float, str})
+_MODELS_REMEMBERED_MAX = 4096
 
 
 class Difference(NamedTuple):
@@ -41,7 +44,7 @@ def differences(sent: Any, got: Any, path: str = "", named: abc.Container[type] 
     """`named` has the classes that the type of a pydantic field names."""
     if sent is got:
         return
-    if _class_of(sent) is not _class_of(got):
+    if type(sent) is not type(got) and _class_of(sent) is not _class_of(got):
         yield from _of_other_class(sent, got, path, named)
     elif has_own_format(sent):
         yield from _of_custom(sent, got, path)
@@ -71,14 +74,33 @@ def _has_fields(value: object) -> bool:
     return _is_model(value) or (dataclasses.is_dataclass(value) and not isinstance(value, type))
 
 
+class _ModelField(NamedTuple):
+    classes: list[type]
+    is_excluded: bool
+
+
+def _list_model_fields(cls: Any) -> dict[str, _ModelField]:
+    fields = cls.model_fields.items()
+    return {name: _ModelField(classes_in(info.annotation), bool(info.exclude)) for name, info in fields}
+
+
+_remembered_model_fields = lru_cache(_MODELS_REMEMBERED_MAX)(_list_model_fields)
+
+
+def _model_fields(cls: Any) -> dict[str, _ModelField]:
+    """The types of the fields may change until a model is complete."""
+    is_complete = getattr(cls, "__pydantic_complete__", False)
+    return _remembered_model_fields(cls) if is_complete else _list_model_fields(cls)
+
+
 def _field_names(value: Any) -> list[str]:
     if _is_model(value):
-        return [*type(value).model_fields, *(value.model_extra or ())]
+        return [*_model_fields(type(value)), *(value.model_extra or ())]
     return [field.name for field in dataclasses.fields(value)]
 
 
 def _is_same_primitive(sent: object, got: object) -> bool:
-    return type(sent) is type(got) and type(sent) in (str, int) and sent == got
+    return type(sent) is type(got) and type(sent) in _PRIMITIVES and sent == got
 
 
 def _text_of(value: object) -> str:
@@ -132,24 +154,25 @@ def _of_custom(sent: Any, got: Any, path: str) -> Iterator[Difference]:
 
 
 def _of_fields(sent: Any, got: Any, path: str) -> Iterator[Difference]:
-    model_fields = type(got).model_fields if _is_model(got) else {}
-    assigned = () if _is_model(got) else [field.name for field in dataclasses.fields(got) if not field.init]
+    is_model = _is_model(got)
+    model_fields = _model_fields(type(got)) if is_model else {}
+    assigned = () if is_model else [field.name for field in dataclasses.fields(got) if not field.init]
     names = _field_names(got)
     for name in names:
-        parts = getattr(sent, name, _MISSING), getattr(got, name, _MISSING)
-        if _is_same_primitive(*parts):
+        part, arrived = getattr(sent, name, _MISSING), getattr(got, name, _MISSING)
+        if part is arrived or _is_same_primitive(part, arrived):
             continue
-        named = classes_in(model_fields[name].annotation) if name in model_fields else ()
-        for difference in differences(*parts, path + step_to(name), named):
+        named = model_fields[name].classes if name in model_fields else ()
+        for difference in differences(part, arrived, path + step_to(name), named):
             if name in assigned and not difference.is_attribute:
                 yield Difference(path + step_to(name), "is left out, because JSON cannot hold it", is_loss=True)
                 break
-            if name in model_fields and model_fields[name].exclude and not difference.is_loss:
+            if name in model_fields and model_fields[name].is_excluded and not difference.is_loss:
                 why = "has exclude=True, and arrives with its default"
                 yield Difference(path + step_to(name), why, is_loss=False, is_excluded=True)
                 break
             yield difference._replace(why=_CHANGED_IN_CLASS) if difference.why == _CHANGED else difference
-    if _is_model(got):
+    if is_model:
         yield from _of_model_state(sent, got, path)
     if len(getattr(sent, "__dict__", ())) > len(model_fields or names):
         yield from _of_attributes(sent, got, path, _field_names(sent))

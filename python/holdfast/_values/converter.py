@@ -23,7 +23,7 @@ class Digits(float):
     text: str
 
 
-@dataclass
+@dataclass(slots=True)
 class Reading:
     """The state of one call of `decode`."""
 
@@ -66,6 +66,8 @@ class Converter:
     """The kinds of JSON that `read` may accept."""
     is_verbatim = False
     """Whether `read` returns what it gets."""
+    unchanged: frozenset[type] = frozenset()
+    """The classes whose values both `write` and `read` return as they are, so that a caller can skip these calls."""
     is_record = False
     """Whether the JSON is an object with fixed fields, which has room for marks."""
     needs_digits = False

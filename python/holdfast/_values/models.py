@@ -16,7 +16,7 @@ from .errors import REFUSALS, BadValue, refused_by
 from .halves import well_formed
 from .hints import BadHint, class_has, classes_in, is_alias, unwrap
 from .plain import Writing, dump_with, dumps, is_secret
-from .scalars import with_zone
+from .scalars import PRIMITIVES, with_zone
 
 _MASK = "**********"
 
@@ -183,7 +183,7 @@ class _Revealing:
     def amend(self, value: Any, plain: Any, named: list[type]) -> Any:
         """`named` has the classes that the type of the field names."""
         cls = type(value)
-        if cls in (str, int, float, bool) or value is None:
+        if cls in PRIMITIVES:
             return plain
         if class_has(cls, "get_secret_value"):
             return self._amend_secret(value, plain)
@@ -220,8 +220,7 @@ class _Revealing:
 
     def _amend_record(self, value: Any, plain: dict[str, Any], named: list[type]) -> dict[str, Any]:
         for field in fields_of(type(value)):
-            if field.written_as in plain:
-                part = getattr(value, field.name, None)
+            if field.written_as in plain and type(part := getattr(value, field.name, None)) not in PRIMITIVES:
                 plain[field.written_as] = self._amend_part(field.name, part, plain[field.written_as], field.classes)
         return plain
 
@@ -236,7 +235,7 @@ class _Marking(_Revealing):
 
     def _amend_record(self, value: Any, plain: dict[str, Any], named: list[type]) -> dict[str, Any]:
         earlier_zones = self._writing.zones
-        needs_class = _has_earlier_reader(type(value), plain, named)
+        needs_class = len(named) > 1 and _has_earlier_reader(type(value), plain, named)
         plain = super()._amend_record(value, plain, named)
         if self._writing.zones > earlier_zones:
             self._writing.zones = earlier_zones
@@ -244,11 +243,12 @@ class _Marking(_Revealing):
         if not is_model(type(value)):
             return plain
         amended = _with_readable_names(value, plain)
-        if unset := [field.name for field in fields_of(type(value)) if field.name not in value.model_fields_set]:
+        given = value.model_fields_set
+        if unset := [field.name for field in fields_of(type(value)) if field.name not in given]:
             amended = {**amended, marks.UNSET: unset}
         if needs_class:
             amended = {marks.CLASS: type(value).__name__, **amended}
-        self._writing.is_new_form |= amended.keys() != plain.keys()
+        self._writing.is_new_form |= amended is not plain and amended.keys() != plain.keys()
         return amended
 
 
@@ -265,10 +265,13 @@ def _has_earlier_reader(cls: type, plain: dict[str, Any], named: list[Any]) -> b
 
 def _with_readable_names(model: Any, plain: dict[str, Any]) -> dict[str, Any]:
     """Adds each field that is written under one name and read under another. Other programs expect the first."""
+    renamed = [field for field in fields_of(type(model)) if field.read_as and field.written_as not in field.read_as]
+    if not renamed:
+        return plain
     amended = dict(plain)
     keeps_unknown_fields = type(model).model_config.get("extra") in ("forbid", "allow")
-    for field in fields_of(type(model)):
-        if field.written_as not in plain or field.written_as in field.read_as or not field.read_as:
+    for field in renamed:
+        if field.written_as not in plain:
             continue
         has_factory = type(model).model_fields[field.name].default_factory is not None
         if field.name in model.model_fields_set or has_factory or keeps_unknown_fields:
@@ -301,8 +304,10 @@ def _restore_record(value: Any, plain: dict[str, Any], named: list[Any]) -> Any:
         value = marked.model_validate_json(dumps(Reading(has_marks=True).ordinary(plain, marks.ALL)))
     plain = marks.move_zones_back(plain)
     for field in fields_of(type(value)):
-        key = next((key for key in (field.written_as, *field.read_as) if key in plain), None)
         part = getattr(value, field.name, None)
+        if type(part) in PRIMITIVES:
+            continue
+        key = next((key for key in (field.written_as, *field.read_as) if key in plain), None)
         if key is not None and (restored := _restore(part, plain[key], field.classes)) is not part:
             object.__setattr__(value, field.name, restored)  # without validators, and also if it is frozen
     if is_model(type(value)):

@@ -25,21 +25,53 @@ from .halves import has_halves
 DEPTH_MAX = 100
 TOO_DEEP = f"contains itself, or is nested more than {DEPTH_MAX} levels deep"
 AS_TEXT = (date, time, UUID, Decimal, PurePath)
-_VERBATIM = frozenset({type(None), bool, int, str})
+VERBATIM = frozenset({type(None), bool, int, str})
+_NESTED = (dict, list)
+_STEADY = frozenset({bool, int, float, str})
 
-dumps = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), allow_nan=False).encode
-_decode_prefix = json.JSONDecoder().raw_decode
+_encoder = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), allow_nan=False)
+_scan = vars(json.JSONDecoder())["scan_once"]
+
+
+def _create_encoding() -> Callable[[object, int], Iterable[str]]:
+    """`JSONEncoder.encode` creates this for each value. Threads can share one that does not look for cycles."""
+    create = getattr(json.encoder, "c_make_encoder", None)
+    if create is None:  # this is not CPython
+        return lambda plain, _: _encoder.iterencode(plain)
+    encoding: Callable[[object, int], Iterable[str]] = create(
+        markers=None,
+        default=_encoder.default,
+        encoder=json.encoder.encode_basestring,
+        indent=None,
+        key_separator=_encoder.key_separator,
+        item_separator=_encoder.item_separator,
+        sort_keys=False,
+        skipkeys=False,
+        allow_nan=False,
+    )
+    return encoding
+
+
+_encode_in_parts = _create_encoding()
+
+
+def dumps(plain: object) -> str:
+    try:
+        return "".join(_encode_in_parts(plain, 0))
+    except RecursionError:
+        return _encoder.encode(plain)  # raises ValueError for a cycle
 
 
 def loads(text: str) -> Any:
     """Like `json.loads`, which takes twice as long for a short text because it looks for spaces around it."""
-    if text[:1].isspace():
+    try:
+        plain, end = _scan(text, 0)
+    except StopIteration:
         return json.loads(text)
-    plain, end = _decode_prefix(text)
     return plain if end == len(text) else json.loads(text)
 
 
-@dataclasses.dataclass
+@dataclasses.dataclass(slots=True)
 class Writing:
     """The state of one call of `encode`."""
 
@@ -74,7 +106,7 @@ def encode_as_released(value: object) -> str:
 def to_plain(value: Any, writing: Writing | None, depth: int = 0) -> Any:
     """Sets `writing.needs_check` unless the value is plain JSON already."""
     kind = type(value)
-    if kind in _VERBATIM:
+    if kind in VERBATIM:
         return value
     if kind is float:
         return finite(value)
@@ -134,7 +166,7 @@ def _items(items: Iterable[Any], writing: Writing | None, depth: int) -> list[An
     plain: list[Any] = []
     try:
         for item in items:
-            plain.append(to_plain(item, writing, depth + 1))
+            plain.append(item if type(item) in VERBATIM else to_plain(item, writing, depth + 1))
     except BadValue as error:
         raise error._within(len(plain)) from error.__cause__
     return plain
@@ -143,11 +175,13 @@ def _items(items: Iterable[Any], writing: Writing | None, depth: int) -> list[An
 def _mapping(mapping: abc.Mapping[Any, Any], writing: Writing | None, depth: int) -> dict[str, Any]:
     plain = {}
     for key, item in mapping.items():
-        if writing and (type(key) is not str or key in marks.DETAILS):
-            writing.needs_check = True
-        text = key if type(key) is str else key_text(key, to_plain(key, writing))
+        text = key
+        if type(key) is not str or key in marks.DETAILS:
+            text = key_text(key, to_plain(key, writing))
+            if writing:
+                writing.needs_check = True
         try:
-            plain[text] = to_plain(item, writing, depth + 1)
+            plain[text] = item if type(item) in VERBATIM else to_plain(item, writing, depth + 1)
         except BadValue as error:
             raise error._within(text) from error.__cause__
     return with_all_keys(plain, mapping)
@@ -197,10 +231,14 @@ def dump_with(dump: Callable[..., Any], depth: int = 0) -> Any:
 
 def _steadied(dumped: Any, original: Any) -> Any:
     """Pydantic writes a set in any order, and may write NaN as null. This finds both in the original."""
-    if isinstance(original, abc.Set) and isinstance(dumped, list):
+    if not isinstance(dumped, _NESTED):
+        return original if dumped is None and isinstance(original, float) else dumped
+    if type(dumped) is dict and _STEADY.issuperset(map(type, dumped.values())):
+        return dumped
+    if isinstance(dumped, list) and isinstance(original, abc.Set):
         return sorted(dumped, key=dumps)
     if isinstance(original, dict) and isinstance(dumped, dict) and len(original) == len(dumped):
         return dict(zip(dumped, map(_steadied, dumped.values(), original.values()), strict=True))
     if isinstance(original, list | tuple) and isinstance(dumped, list) and len(original) == len(dumped):
         return list(map(_steadied, dumped, original))
-    return original if isinstance(original, float) and dumped is None else dumped
+    return dumped

@@ -1,7 +1,7 @@
 """The converters of objects with fixed fields: dataclasses, typed dictionaries, and the inputs of a step."""
 
 import dataclasses
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from typing import Any
 
@@ -31,13 +31,15 @@ class Record(Converter):
     def name(self) -> str:
         return self._name
 
-    def write_fields(self, values: Mapping[str, Any], writing: Writing) -> dict[str, Any]:
-        """Also writes fields that the type does not name, for `Encoded.whole_text`."""
-        plain, earlier_zones = {}, writing.zones
-        for name, value in values.items():
-            converter = self.fields.get(name)
+    def write_fields(self, plain: dict[str, Any], writing: Writing) -> dict[str, Any]:
+        """Converts a dictionary in place, also the fields that the type does not name, for `Encoded.whole_text`."""
+        fields, earlier_zones = self.fields, writing.zones
+        for name, value in plain.items():
+            converter = fields.get(name)
             if converter is None:
                 writing.needs_check = True
+            elif type(value) in converter.unchanged:
+                continue
             try:
                 plain[name] = converter.write(value, writing) if converter else to_plain(value, writing)
             except BadValue as error:
@@ -58,8 +60,9 @@ class Record(Converter):
         values = {}
         for name, converter in self.fields.items():
             if name in plain:
+                part = plain[name]
                 try:
-                    values[name] = converter.read(plain[name], reading)
+                    values[name] = part if type(part) in converter.unchanged else converter.read(part, reading)
                 except BadValue as error:
                     raise error._within(name) from error.__cause__
         return values
@@ -97,7 +100,7 @@ class TypedDictionary(Record):
             return super().write(value, writing)
         if not self.may_read(value):
             writing.needs_check = True
-        return self.write_fields(value, writing)
+        return self.write_fields(dict(value), writing)
 
     def read(self, plain: Any, reading: Reading) -> Any:
         return self.read_fields(plain, reading)
@@ -183,7 +186,7 @@ class NamedInputs(Record):
         self._is_marked = is_marked
 
     def write(self, value: Any, writing: Writing) -> Any:
-        plain = self.write_fields(value, writing)
+        plain = self.write_fields(dict(value), writing)
         return {marks.INPUTS: True, **plain} if self._is_marked else plain
 
     def read(self, plain: Any, reading: Reading) -> Any:

@@ -13,7 +13,7 @@ from . import marks
 from .converter import Converter, Digits, Reading, Shape, kind_of
 from .declared import ANY_MOMENT, formatted, matching, of_enum, one_of
 from .errors import REFUSALS, BadValue, of_other_kind, refused_by
-from .plain import Writing, dumps, finite, to_plain
+from .plain import VERBATIM, Writing, dumps, finite, to_plain
 
 PRIMITIVES = {type(None): "null", bool: "boolean", int: "integer", float: "number", str: "string"}
 _NUMBERS = frozenset({int, float})
@@ -25,6 +25,7 @@ class Untyped(Converter):
     """`Any`, or no hint at all. The receiver gets plain dictionaries and lists."""
 
     is_verbatim = True
+    unchanged = VERBATIM
 
     def write(self, value: Any, writing: Writing) -> Any:
         return to_plain(value, writing)
@@ -44,6 +45,7 @@ class Primitive(Converter):
     def __init__(self, cls: type) -> None:
         self.cls = cls
         self.kinds = _NUMBERS if cls in _NUMBERS else frozenset({cls})
+        self.unchanged = VERBATIM & {cls}
 
     def write(self, value: Any, writing: Writing) -> Any:
         if type(value) is not self.cls:

@@ -52,6 +52,7 @@ class Union(Converter):
 
     def __init__(self, members: Sequence[Converter]) -> None:
         self._declared = members
+        self.unchanged = frozenset().union(*(one.unchanged for one in members if isinstance(one, Primitive)))
 
     @cached_property
     def _members(self) -> list[Converter]:
