@@ -59,7 +59,8 @@ def place_of_coroutine(coroutine: object) -> str:
 
 def place_of_code(function: Any) -> str:
     """Where a function is defined."""
-    code = getattr(inspect.unwrap(getattr(function, "func", function)), "__code__", None)
+    inner = getattr(function, "func", function)
+    code = getattr(inspect.unwrap(inner) if hasattr(inner, "__wrapped__") else inner, "__code__", None)
     return f"{code.co_filename}:{code.co_firstlineno}" if code else repr(function)
 
 

@@ -109,7 +109,11 @@ class Signature:
         needed = (nth for nth, parameter in enumerate(self._inputs, 1) if parameter.default is Parameter.empty)
         return max(needed, default=0)
 
-    @property
+    @cached_property
+    def _has_optional_inputs(self) -> bool:
+        return len(self._inputs) > max(self._needed, 1)
+
+    @cached_property
     def needs_several(self) -> bool:
         return self._needed > 1
 
@@ -148,8 +152,7 @@ class Signature:
 
     def converter_for_text(self, text: str) -> tuple[Converter, bool]:
         """Returns the converter that reads what `pack` has made, and whether it returns the inputs by their names."""
-        has_optional_inputs = len(self._inputs) > max(self._needed, 1)
-        if has_optional_inputs and (self.needs_several or f'"{marks.INPUTS}"' in text):
+        if self._has_optional_inputs and (self.needs_several or f'"{marks.INPUTS}"' in text):
             plain = json.loads(text)
             if isinstance(plain, list) and self.needs_several:
                 plain = dict.fromkeys(parameter.name for parameter in self._inputs[: len(plain)])

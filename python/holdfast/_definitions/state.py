@@ -41,6 +41,10 @@ class StateFormat:
         cls: type = self.cls
         return layout.text_of(cls)
 
+    @cached_property
+    def _field_names(self) -> frozenset[str]:
+        return frozenset(field.name for field in fields_of(self.cls))
+
     def check(self) -> None:
         """Raises `TypeError` if the class cannot be a state. Its types may be defined after it, so this comes late."""
         self.converter.shape()
@@ -121,9 +125,8 @@ class StateFormat:
 
     def refuse_attributes(self, names: Iterable[str]) -> None:
         """Gets the attributes of a state. `cents = 0` without a type is no field, and is not stored."""
-        for name in sorted(names):
-            is_cache = isinstance(getattr(self.cls, name, None), cached_property)
-            if not is_cache and all(field.name != name for field in fields_of(self.cls)):
+        for name in sorted(set(names) - self._field_names):
+            if not isinstance(getattr(self.cls, name, None), cached_property):
                 raise BadValue(f"is no field of {self.cls.__name__}; declare it there with a type", name)
 
 

@@ -4,9 +4,9 @@ import asyncio
 import contextvars
 import json
 import threading
-from collections import Counter, defaultdict, deque
+from collections import defaultdict, deque
 from collections.abc import AsyncGenerator, Callable, Coroutine
-from contextlib import AbstractContextManager, nullcontext, suppress
+from contextlib import suppress
 from itertools import count
 from typing import Any, Generic, Literal, NoReturn, cast
 
@@ -14,7 +14,7 @@ from .._context import log, this_thread
 from .._errors import Cancelled, ChildFailed, Dropped, Fail, StepFailed, WaitFailed, WaitTimedOut, leaves_of
 from .._failures import details_in, fields_of
 from .._host import wire
-from .._inputs import T
+from .._inputs import In, T
 from .._places import describe, place_of, place_of_coroutine, text_of, traceback_of
 from .._time import ms
 from .._values import (
@@ -114,8 +114,12 @@ def _name_in_journal(action: wire.Action) -> str:
     return "cx.sleep" if kind == "sleep_until" else f"cx.{kind}"
 
 
-def watching_to_read(text: str) -> AbstractContextManager[None]:
-    return guard.watching_first_calls() if len(text) > _WATCHED_CHARACTERS_MAX else nullcontext()
+def read_watched(text: str | None, read: Callable[[Any, In], T], argument: In) -> T:
+    """Calls `read(text, argument)`."""
+    if text is None or len(text) <= _WATCHED_CHARACTERS_MAX:
+        return read(text, argument)
+    with guard.watching_first_calls():
+        return read(text, argument)
 
 
 class Function(Loop):
@@ -141,7 +145,7 @@ class Function(Loop):
         """The recorded values and tokens that the function has not requested yet, by name."""
         self.recorded = 0
         """The number of entries in the journal that the function has not requested yet."""
-        self.replayed = defaultdict[str, list[int]](list)
+        self.replayed: defaultdict[str, list[int]] = defaultdict(list)
         """The operations that were requested in the replay, by their names in the journal and in their order."""
         self.guesses = 0
         """The number of events in the present call of the host that may be wrong."""
@@ -159,7 +163,7 @@ class Function(Loop):
         self._requests: list[wire.Request] = []
         self._cancelled: str | None = None
         self._time: float | None = None
-        self._format_uses = Counter[str]()
+        self._format_uses: defaultdict[str, int] = defaultdict(int)
         self._formats: set[str] = set()
         self._checked_failures = 0
 
@@ -171,11 +175,10 @@ class Function(Loop):
             self.now_ms = turn["now_ms"]
             if "values" in turn:
                 self.values = {name: deque(values) for name, values in turn["values"].items()}
-            with guard.running(self):
-                answer = actions = self._show(turn["event"], turn["recorded"])
+            answer = actions = guard.run_as(self, self._show, turn["event"], turn["recorded"])
             if "ahead" in turn:
-                with guard.running(self, is_replayed=True):
-                    answer = {"actions": actions, "ahead": self._look_ahead(turn["ahead"])}
+                ahead = guard.run_as(self, self._look_ahead, turn["ahead"], is_replayed=True)
+                answer = {"actions": actions, "ahead": ahead}
         if self.is_over or not turn:
             self._drop()
         return answer
@@ -223,10 +226,10 @@ class Function(Loop):
 
     def _report_mistakes(self) -> None:
         """Reports what does not stop the run. The host reads nothing after the action that ends the function."""
-        actions = list(self.losers.end_turn(is_over=self.is_over))
+        actions = list(self.losers.end_turn(is_over=self.is_over)) if self.losers.unread else []
         has_returned = self.is_over and bool(self._requests) and "fail" not in self._requests[-1]["do"]
         actions += self.oversights.end_turn(has_returned=has_returned, has_closures=bool(self.closures))
-        if not self.is_over and (bug := self._take_bug_of_task()):
+        if self.failed_tasks and not self.is_over and (bug := self._take_bug_of_task()):
             reason = f"nothing has awaited it so far: {describe(bug)}"
             actions.append({"warn": {"left_out": "rest of a failed task", "reason": reason}})
         for action in actions:
@@ -401,10 +404,12 @@ class Function(Loop):
         return encoded.text
 
     def receive(self, text: str, converter: Converter) -> Any:
-        with watching_to_read(text):
-            value, has_more_digits = read_exactly(text, converter)
-            if has_more_digits and not self.has_format("values"):
-                return decode(text, converter, keeps_digits=False)
+        return read_watched(text, self._read_value, converter)
+
+    def _read_value(self, text: str, converter: Converter) -> Any:
+        value, has_more_digits = read_exactly(text, converter)
+        if has_more_digits and not self.has_format("values"):
+            return decode(text, converter, keeps_digits=False)
         return value
 
     def receive_input(self, converter: Converter) -> Any:
@@ -457,24 +462,31 @@ class Function(Loop):
 
     def _drop(self) -> None:
         """Unwinds all tasks on this thread. Their `finally` blocks cannot request anything."""
+        if self.failed_tasks:
+            self._report_failed_tasks()
+        self.is_over = True
+        self.is_silent = True
+        self.open.clear()
+        self.oversights.unstarted.clear()
+        if not self.forget_last_task():
+            guard.run_as(self, self._unwind)
+        self.failed_tasks.clear()
+
+    def _report_failed_tasks(self) -> None:
         unread = [task.exception() for task in self.failed_tasks if task._log_traceback]
         errors = [error for error in unread if error and not isinstance(error, Dropped)]
         if errors and not self.is_silent:
             texts = (text_of(error) if isinstance(error, Fail) else describe(error) for error in errors)
             log.warning("run %s has not awaited tasks that have failed: %s", self.run_id, "; ".join(texts))
-        self.is_over = True
-        self.is_silent = True
-        self.open.clear()
-        self.oversights.unstarted.clear()
-        with guard.running(self):
-            for _ in range(CANCELS_MAX):
-                for task in list(self.tasks):
-                    task.cancel()
-                with suppress(SystemExit, KeyboardInterrupt, Dropped):
-                    self.drain(lambda: False)
-                if not self.tasks:
-                    break
-        self.failed_tasks.clear()
+
+    def _unwind(self) -> None:
+        for _ in range(CANCELS_MAX):
+            for task in list(self.tasks):
+                task.cancel()
+            with suppress(SystemExit, KeyboardInterrupt, Dropped):
+                self.drain(lambda: False)
+            if not self.tasks:
+                break
 
     def start_timer(self, seconds: float) -> asyncio.Future[Any]:
         return Operation(self, {"sleep": {"duration_ms": ms(seconds)}}, place_of())

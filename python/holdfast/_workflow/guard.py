@@ -27,6 +27,7 @@ from types import FrameType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from .._context import log, this_thread
+from .._inputs import T, Ts
 from .._places import place_of
 from .._values.hints import has_own_method
 
@@ -88,27 +89,22 @@ def _set_profiler(profiler: Callable[[FrameType, str, Any], object] | None) -> N
         sys.setprofile(profiler)
 
 
-class running:
-    """This thread executes the function. `is_replayed` says that a worker has executed this part of it before."""
-
-    def __init__(self, function: Function, *, is_replayed: bool = False) -> None:
-        self._function = function
-        self._is_watched = function.findings == "refuse" or (function.findings == "warn" and not is_replayed)
-
-    def __enter__(self) -> None:
-        function = self._function
-        self._earlier_profiler = sys.getprofile()
-        self._earlier_hooks = sys.get_asyncgen_hooks()
-        this_thread.function = function
-        asyncio._set_running_loop(function)
-        sys.set_asyncgen_hooks(finalizer=function.close_generator)
-        if self._is_watched:
-            _set_profiler(_on_call)
-
-    def __exit__(self, *_: object) -> None:
-        if self._is_watched:
-            _set_profiler(self._earlier_profiler)
-        sys.set_asyncgen_hooks(*self._earlier_hooks)
+def run_as(function: Function, call: Callable[[*Ts], T], *arguments: *Ts, is_replayed: bool = False) -> T:
+    """Makes a call that executes the function. `is_replayed` says that a worker has executed this part of it before."""
+    is_watched = function.findings == "refuse" or (function.findings == "warn" and not is_replayed)
+    earlier_profiler = sys.getprofile()
+    earlier_hooks = sys.get_asyncgen_hooks()
+    this_thread.function = function
+    asyncio._set_running_loop(function)
+    sys.set_asyncgen_hooks(earlier_hooks.firstiter, function.close_generator)
+    if is_watched:
+        _set_profiler(_on_call)
+    try:
+        return call(*arguments)
+    finally:
+        if is_watched:
+            _set_profiler(earlier_profiler)
+        sys.set_asyncgen_hooks(earlier_hooks.firstiter, earlier_hooks.finalizer)
         asyncio._set_running_loop(None)
         this_thread.function = None
 

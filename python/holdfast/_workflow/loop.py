@@ -165,6 +165,17 @@ class Loop(asyncio.AbstractEventLoop):
         if task._log_traceback:  # type: ignore[truthy-bool,unused-ignore]  # `exception()` would count as reading it
             self.failed_tasks.append(task)
 
+    def forget_last_task(self) -> bool:
+        """Returns True if all that was left to run is the call of `_forget` for the only task."""
+        if len(self.tasks) != 1 or len(self._ready) != 1 or self._idle or self._cancelled_by_anyio:
+            return False
+        [task] = self.tasks
+        if not asyncio.Task.done(task):
+            return False
+        self._ready.clear()
+        self._forget(task)
+        return True
+
     def get_task_factory(self) -> None:
         return None
 

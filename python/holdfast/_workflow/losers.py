@@ -99,7 +99,7 @@ class Losers:
         """The number of the latest wait for each subject."""
         self._pending: dict[Watched[Any], int] = {}
         """The losers, each with the number of waits before its loss."""
-        self._unread: list[Message] = []
+        self.unread: list[Message] = []
 
     def note_loss(self, future: Watched[Any]) -> None:
         if self._waits and not future._is_unread and not future.done():
@@ -115,12 +115,12 @@ class Losers:
             if asyncio.Future.done(loser):
                 del self._pending[loser]
             elif wait in (loser, getattr(loser, "_fut_waiter", None)) and not _has_listener(loser):
-                self._unread.append(Message(subject, at, loser, waits))
+                self.unread.append(Message(subject, at, loser, waits))
 
     def end_turn(self, *, is_over: bool) -> Iterator[wire.Action]:
         """Yields actions. A test fails only once it is certain that no code has seen what the function has missed."""
-        self._unread = [message for message in self._unread if message.is_unread]
-        for message in self._unread:
+        self.unread = [message for message in self.unread if message.is_unread]
+        for message in self.unread:
             is_missed = self._last_waits.get(message.subject, 0) > message.waits_before_loss
             what = f"unread {message.subject}"
             why = f"a wait that nothing awaits any more has taken it; cancel its task, or use cx.race ({message.at})"
