@@ -38,9 +38,9 @@ def test_one_call_starts_the_run_and_returns_its_typed_output(served: Node, monk
     names: list[str] = []
     original = Pipe.call
 
-    def call(pipe: Pipe, fields: Any, *others: Any) -> object:
+    def call(pipe: Pipe, fields: Any) -> object:
         names.extend(fields["client"]["call"] if "client" in fields else [])
-        return original(pipe, fields, *others)
+        return original(pipe, fields)
 
     monkeypatch.setattr(Pipe, "call", call)
     assert served.client.execute(total, "once", 2**70) == Total(2**70)

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 import holdfast as hf
-from holdfast._host.pipe import CALM_AFTER_READS, Pipe
+from holdfast._host.pipe import Pipe
 from support import Node, Process, marked_line, until
 
 # Its step notes each attempt in a file, and lasts until the file `go` exists.
@@ -462,11 +462,9 @@ def test_a_frozen_host_does_not_block_the_event_loop_that_answers_for_steps(size
 
     def fill_pipe() -> None:
         for _ in range(2_000_000 // size):
-            pipe.answer_directly(1, {"answer": "x" * size}, may_wait=False)
+            pipe.answer(1, {"answer": "x" * size})
 
     try:
-        for _ in range(CALM_AFTER_READS):
-            pipe.ask({"clock": {}})
         pipe.process.send_signal(signal.SIGSTOP)
         os.waitpid(pipe.process.pid, os.WUNTRACED)
         loop = threading.Thread(target=fill_pipe, daemon=True)

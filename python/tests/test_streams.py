@@ -11,7 +11,7 @@ import httpx
 import pytest
 
 import holdfast as hf
-from holdfast._host.pipe import Answer
+from holdfast._host.answers import Answer
 from holdfast._step import emitter
 from holdfast.testing import Cluster, crash_everywhere
 from support import PATIENCE_S, Node, output_of, until

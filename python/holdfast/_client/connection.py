@@ -12,7 +12,7 @@ from typing import Any, ClassVar, NamedTuple, Protocol
 from .._context import current_attempt
 from .._errors import ClientError, ErrorKind, HostError
 from .._host import wire
-from .._host.pipe import Answer, Pipe, error_frame
+from .._host.pipe import Pipe, error_frame
 from .._places import describe
 from .._step.threads import in_thread, threads
 from .._time import Duration, seconds
@@ -109,7 +109,7 @@ class Connection:
         self, call: wire.ClientCall, timeout_s: float | None, too_late: Callable[[], Exception] = TimeoutError
     ) -> Any:
         pipe = self._open_pipe() or self._connect()
-        answer = self._call(pipe, call)
+        answer = pipe.call(_from_caller(call))
         try:
             answer.exception(timeout_s)
         except TimeoutError:
@@ -135,14 +135,9 @@ class Connection:
         pipe = self._open_pipe()
         if pipe is None:
             pipe = await in_thread(self._connect)
-        answer = self._call(pipe, call)
+        answer = pipe.call_async(_from_caller(call))
         try:
-            async with asyncio.timeout(timeout_s) as limit:
-                return await asyncio.wrap_future(answer)
-        except TimeoutError:
-            if limit.expired():
-                raise too_late() from None
-            raise
+            return await (answer.future if timeout_s is None else _within(answer.future, timeout_s, too_late))
         finally:
             pipe.abandon(answer)
 
@@ -219,14 +214,6 @@ class Connection:
                 weakref.finalize(self, self._pipe.kill)
             return self._pipe
 
-    def _call(self, pipe: Pipe, call: wire.ClientCall) -> Answer:
-        attempt = current_attempt.get()
-        fields: wire.GuestCallClient = {"call": call, "fence": str(attempt.fence)} if attempt else {"call": call}
-        # A callback may outlive its step. The run does not wait for it, so it may send requests to the run.
-        if attempt and not attempt._has_ended:
-            fields["run"] = attempt.run_id
-        return pipe.call({"client": fields})
-
     def _no_answer(self) -> ClientError:
         why = f"no node has answered within {self.timeout_s:g} s; the call may or may not have taken effect"
         return ClientError(ErrorKind.UNAVAILABLE, "", why)
@@ -264,6 +251,26 @@ class SharedTestConnection(Connection):
 
     def _open_pipe(self) -> Pipe | None:
         return self._owner._open_pipe()
+
+
+def _from_caller(call: wire.ClientCall) -> wire.GuestCall:
+    """The call of a step names its attempt."""
+    attempt = current_attempt.get()
+    fields: wire.GuestCallClient = {"call": call, "fence": str(attempt.fence)} if attempt else {"call": call}
+    # A callback may outlive its step. The run does not wait for it, so it may send requests to the run.
+    if attempt and not attempt._has_ended:
+        fields["run"] = attempt.run_id
+    return {"client": fields}
+
+
+async def _within(answer: asyncio.Future[Any], timeout_s: float, too_late: Callable[[], Exception]) -> Any:
+    try:
+        async with asyncio.timeout(timeout_s) as limit:
+            return await answer
+    except TimeoutError:
+        if limit.expired():
+            raise too_late() from None
+        raise
 
 
 def _start_codec(codec: Any, one_at_a_time: threading.Lock, pipe: Pipe, call: int, fields: wire.HostCallCodec) -> None:

@@ -2,27 +2,29 @@
 
 import logging
 import os
-import select
 import shutil
 import subprocess
 import sysconfig
 import threading
 import weakref
-from collections.abc import Callable, Iterator
+from collections import deque
+from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import suppress
 from itertools import count
 from pathlib import Path
-from queue import SimpleQueue
+from time import CLOCK_MONOTONIC, clock_gettime
 from typing import Any, Literal, TypedDict
 
 from .._context import log, warn_once
-from .._errors import HostError, exception_of
+from .._errors import Dropped, HostError, exception_of
 from .._failures import details_in
 from .._values import dumps, loads
 from .._values.halves import paths_to_halves, well_formed
 from .._workflow.guard import refuse_in_workflow
 from . import wire
+from .answers import Answer, AsyncAnswer, deliver
+from .writer import Writer
 
 PROTOCOL = 2
 FEATURES: list[wire.Feature] = ["look_ahead", "shutting_down"]
@@ -32,9 +34,6 @@ HELLO_WITHIN_S = 20
 HELLO_BYTES_MAX = 1000
 LENGTH_BYTES = 4
 READ_BYTES = 64 * 1024
-# A guest is busy, and writes its answers in batches, if one of its last reads has had more than two frames.
-FRAMES_OF_CALM_READ = 2
-CALM_AFTER_READS = 20
 
 Handler = Callable[[Any, Any], None]
 """Gets the id and the fields of a call of the host, on the thread that reads. It must not wait."""
@@ -61,15 +60,6 @@ class _FrameOfHost(TypedDict, total=False):
     call: wire.HostCall
     answer: object
     error: wire.CallError
-
-
-class Answer(Future[Any]):
-    """The answer to one call. Nothing cancels it, because the thread that reads will set it."""
-
-    def __init__(self, id: int) -> None:
-        super().__init__()
-        self.id = id
-        self.set_running_or_notify_cancel()
 
 
 def find_host() -> str:
@@ -115,19 +105,23 @@ class Pipe:
             "log": _log,
             "ping": lambda call, _: self.answer(call, {}),
         }
-        self.after_frames: Callable[[], None] = lambda: None
-        """Is called after the handlers of all frames that have arrived together. It must not wait."""
-        self._input: Any = self.process.stdin
+        self.between_reads: Callable[[], None] = lambda: None
+        """Is called after the handlers of the frames that have arrived together. If it waits, call `start_reader`."""
+        self.before_read: Callable[[], None] = lambda: None
+        """Is called last, so that the threads which it wakes find the GIL free. It must not wait."""
+        assert self.process.stdin, "it is a pipe"
+        self._writer = Writer(self.process.stdin)
         self._output: Any = self.process.stdout
         self._ids = count()
         self._hello = Answer(next(self._ids))
-        self._calls = {self._hello.id: self._hello}
-        self._unsent = SimpleQueue[bytes]()
-        self._writing = threading.Lock()
-        self._calm_reads = 0
+        self._calls: dict[int, Answer | AsyncAnswer] = {self._hello.id: self._hello}
+        self._arrived = deque[AsyncAnswer]()
+        self._unread = bytearray()
+        self._reading = threading.Lock()
+        """The thread that has this lock reads, and calls the handlers."""
+        self._last_read_s = clock_gettime(CLOCK_MONOTONIC)
         _pipes.add(self)
-        for work in (self._read, self._write):
-            threading.Thread(target=work, name="holdfast-pipe", daemon=True).start()
+        self.start_reader()
         self._choose_protocol()
 
     def _choose_protocol(self) -> None:
@@ -147,104 +141,93 @@ class Pipe:
         raise HostError(f"the host {self.path} {problem}; use the host of this package, or correct HOLDFAST_HOST")
 
     def call(self, call: wire.GuestCall) -> Answer:
-        refuse_in_workflow("a client")
         answer = Answer(next(self._ids))
+        self._send_call(call, answer)
+        return answer
+
+    def call_async(self, call: wire.GuestCall) -> AsyncAnswer:
+        answer = AsyncAnswer(next(self._ids), self._arrived)
+        self._send_call(call, answer)
+        return answer
+
+    def _send_call(self, call: wire.GuestCall, answer: Answer | AsyncAnswer) -> None:
+        refuse_in_workflow("a client")
+        frame = _encode({"id": answer.id, "call": call})
         self._calls[answer.id] = answer
-        self._send({"id": answer.id, "call": call})
+        self._writer.send(frame)
         if not self.is_open:
             self._fail_calls()
-        return answer
 
     def ask(self, call: wire.GuestCall) -> Any:
         return self.call(call).result()
 
-    def abandon(self, answer: Answer) -> None:
+    def abandon(self, answer: Answer | AsyncAnswer) -> None:
         """Lets the host stop working on a call that nothing waits for any more."""
-        if not answer.done():
+        if answer.id in self._calls:
             self.call({"abandon": {"id": answer.id}})
 
     def answer(self, call: int | None, frame: Frame) -> None:
         if call is not None:
-            self._send({"id": call, **frame})
-
-    def answer_directly(self, call: int | None, frame: Frame, *, may_wait: bool) -> None:
-        """Like `answer`, but if no other frame follows soon, this thread writes it, which saves waking another one."""
-        if call is None:
-            return
-        encoded = _encode({"id": call, **frame})
-        if self._calm_reads < CALM_AFTER_READS or not self._unsent.empty() or not self._writing.acquire(blocking=False):
-            return self._unsent.put(encoded)
-        try:
-            with suppress(OSError, ValueError):  # the host has ended
-                if may_wait or self._has_room_for(encoded):
-                    self._write_all(encoded)
-                else:
-                    self._unsent.put(encoded)
-        finally:
-            self._writing.release()
-
-    def _has_room_for(self, frame: bytes) -> bool:
-        """A pipe that is ready for writing takes `PIPE_BUF` bytes at once."""
-        ready = select.poll()
-        ready.register(self._input, select.POLLOUT)
-        return len(frame) <= select.PIPE_BUF and bool(ready.poll(0))
+            self._writer.send(_encode({"id": call, **frame}))
 
     def kill(self) -> None:
         if self.is_open:  # a fork must not end the host of its parent
             self.process.kill()
 
-    def _send(self, frame: Frame) -> None:
-        self._unsent.put(_encode(frame))
+    def start_reader(self) -> None:
+        """Of several such threads, each ends when it finds that another one reads."""
+        threading.Thread(target=self._read, name="holdfast-pipe", daemon=True).start()
 
-    def _write(self) -> None:
-        """Writes frames that are waiting together, because each write lets another thread take the interpreter."""
-        with suppress(OSError):  # the thread that reads notices the end of the host
-            while first := self._unsent.get():
-                with self._writing:
-                    others = [self._unsent.get() for _ in range(self._unsent.qsize())]
-                    self._write_all(b"".join([first, *others]))
-                if b"" in others:
-                    break
-        with suppress(OSError), self._writing:
-            self._input.close()
-
-    def _write_all(self, frames: bytes) -> None:
-        unsent = memoryview(frames)
-        while unsent:
-            unsent = unsent[self._input.write(unsent) :]
+    def time_without_reader_s(self) -> float:
+        return 0 if self._reading.locked() else clock_gettime(CLOCK_MONOTONIC) - self._last_read_s
 
     def _read(self) -> None:
+        with suppress(Dropped):  # the watchdog has given up on a turn in this thread
+            while self._reading.acquire(False) and self._read_or_end():
+                self._last_read_s = clock_gettime(CLOCK_MONOTONIC)
+                self._reading.release()
+                self.between_reads()
+
+    def _read_or_end(self) -> bool:
+        has_read = False
         try:
-            for body in self._frames():
-                self._dispatch(loads(body.decode()))
+            has_read = self._read_frames()
         except ValueError:
             pass  # the host is another program
         finally:
-            self.is_open = False
-            self.process.kill()
-            code = self.process.wait()
-            self._output.close()
-            self._unsent.put(b"")
-            self._fail_calls()
-            self.ended.set_result(code)
+            if not has_read:
+                self._end()
+        return has_read
 
-    def _frames(self) -> Iterator[bytearray]:
-        """A buffered file has a lock that a fork may inherit locked, and it does not know the pipes of gevent."""
-        unread = bytearray()
-        while part := self._output.read(READ_BYTES):
-            unread += part
-            frames = 0
-            while len(unread) >= LENGTH_BYTES:
-                end = LENGTH_BYTES + int.from_bytes(unread[:LENGTH_BYTES], "big")
-                if end > HELLO_BYTES_MAX and not self._hello.done():
-                    return
-                if end > len(unread):
-                    break
-                yield unread[LENGTH_BYTES:end]
-                del unread[:end]
-                frames += 1
-            self._calm_reads = self._calm_reads + 1 if frames <= FRAMES_OF_CALM_READ else 0
-            self.after_frames()
+    def _read_frames(self) -> bool:
+        """Returns False at the end of the frames."""
+        self.before_read()
+        if self._arrived:
+            deliver(self._arrived)
+        # A buffered file has a lock that a fork may inherit locked, and it does not know the pipes of gevent.
+        part = self._output.read(READ_BYTES)
+        if not part:
+            return False
+        unread = self._unread
+        unread += part
+        while len(unread) >= LENGTH_BYTES:
+            end = LENGTH_BYTES + int.from_bytes(unread[:LENGTH_BYTES], "big")
+            if end > HELLO_BYTES_MAX and self._hello.id in self._calls:
+                return False
+            if end > len(unread):
+                break
+            self._dispatch(loads(unread[LENGTH_BYTES:end].decode()))
+            del unread[:end]
+        return True
+
+    def _end(self) -> None:
+        self.is_open = False
+        self.process.kill()
+        code = self.process.wait()
+        self._output.close()
+        self._writer.close()
+        self._fail_calls()
+        self.ended.set_result(code)
 
     def _dispatch(self, frame: _FrameOfHost) -> None:
         if "call" in frame:
@@ -263,6 +246,7 @@ class Pipe:
                 answer.set_exception(
                     HostError(f"the host {self.path} has ended; a call may or may not have taken effect")
                 )
+        deliver(self._arrived)
 
 
 def _log(_: None, line: wire.HostCallLog) -> None:
@@ -289,7 +273,7 @@ def _close_in_fork() -> None:
     """Two writers would mix their frames. A client in the new process starts a host of its own."""
     for pipe in list(_pipes):
         pipe.is_open = False
-        pipe._input.close()
+        pipe._writer.close_in_fork()
         pipe._output.close()
 
 

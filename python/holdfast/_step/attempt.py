@@ -56,12 +56,14 @@ class Attempt:
         self._lease_end_ms: int = fields["lease_end_ms"]
         self._is_stopped = False
         self._has_ended = False
-        self._call_host = partial(_call_host, pipe, call)
-        self._emitter = Emitter(self._call_host)
-        self._on_stop: list[Callable[[], object]] = [self._emitter.stop]
+        self._on_stop: list[Callable[[], object]] = []
         self._on_shutdown: list[Callable[[], object]] = []
-        self._helpers = Helpers()
-        self._django = DjangoConnections(is_test=pipe.is_test)
+        # Most attempts need neither helpers nor an emitter. Any thread may be the first to, even as the attempt ends.
+        self._creating = threading.RLock()
+        self._used_helpers: Helpers | None = None
+        self._used_emitter: Emitter | None = None
+        self._has_returned = False
+        self._may_emit = True
         # A value is written for the type as which the step has read it last.
         self._converters: dict[str, Converter] = {"progress": OWN_CLASS, "saved": OWN_CLASS}
 
@@ -80,7 +82,7 @@ class Attempt:
         Raises:
             Stopped: The attempt has timed out, its run was cancelled, or the worker has lost the cluster.
         """
-        while not (self._is_stopped or self.lease_remaining()):
+        while not (self._is_stopped or self._lease_left() > 0):
             pause(_RENEWAL_ARRIVES_WITHIN_S)  # one may wait in the pipe; otherwise the watchdog stops the attempt
         if self._is_stopped:
             raise Stopped
@@ -264,6 +266,43 @@ class Attempt:
     def traceparent(self) -> str:
         """Returns the value of the header `traceparent`, with which requests and spans join the trace of the run."""
         return str(self._ask({"traceparent": {}}))
+
+    @cached_property
+    def _django(self) -> DjangoConnections:
+        return DjangoConnections(is_test=self._pipe.is_test)
+
+    @property
+    def _helpers(self) -> Helpers:
+        with self._creating:
+            if self._used_helpers is None:
+                self._used_helpers = Helpers()
+                self._used_helpers.is_closed = self._has_returned
+            return self._used_helpers
+
+    @property
+    def _emitter(self) -> Emitter:
+        with self._creating:
+            if self._used_emitter is None:
+                self._used_emitter = Emitter(partial(_call_host, self._pipe, self._call))
+                self._on_stop.insert(0, self._used_emitter.stop)
+                if self._is_stopped or not self._may_emit:
+                    self._used_emitter.stop()
+            return self._used_emitter
+
+    def _note_return(self) -> Helpers | None:
+        """Returns the helpers that the caller has to close. Those that are created later are closed already."""
+        with self._creating:
+            self._has_returned = True
+            return self._used_helpers
+
+    def _note_last_piece(self) -> Emitter | None:
+        """Returns the emitter that the caller has to close. One that is created later takes no piece."""
+        with self._creating:
+            self._may_emit = False
+            return self._used_emitter
+
+    def _call_host(self, call: wire.AttemptCall) -> Future[Any]:
+        return _call_host(self._pipe, self._call, call)
 
     def _ask(self, call: wire.AttemptCall) -> Any:
         return self._call_host(call).result()

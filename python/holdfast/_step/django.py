@@ -19,17 +19,24 @@ _CLOSED_WITHIN_S = 5
 _executors_of_tests = WeakSet[Executor]()
 
 
+def is_django_used() -> bool:
+    return "django.db" in sys.modules
+
+
 class DjangoConnections:
-    """A context manager around the work of one attempt in a thread."""
+    """The work of one attempt in a thread begins with `check_thread`, and ends with `leave_thread`."""
 
     def __init__(self, *, is_test: bool) -> None:
         self._is_test = is_test
         self._checked_threads: set[int] = set()
 
     def __enter__(self) -> None:
-        self._check_thread()
+        self.check_thread()
 
     def __exit__(self, _: object, error: BaseException | None, __: object) -> None:
+        self.leave_thread(error)
+
+    def leave_thread(self, error: BaseException | None) -> None:
         # A test runner cannot drop a database that has connections.
         _for_each_connection(_close if self._is_test else _close_if_obsolete)
         _recover_from(error)
@@ -41,7 +48,7 @@ class DjangoConnections:
                 return call(*arguments)
         # The async ORM has one thread for the whole program, in which others may have cursors open between their calls.
         # So a connection that works stays open.
-        self._check_thread()
+        self.check_thread()
         try:
             return call(*arguments)
         except Exception as error:
@@ -51,7 +58,7 @@ class DjangoConnections:
             if self._is_test:
                 _for_each_connection(lambda _: _executors_of_tests.add(executor))
 
-    def _check_thread(self) -> None:
+    def check_thread(self) -> None:
         """A retry may get another thread, whose connection the database has dropped as well."""
         if get_ident() not in self._checked_threads:
             self._checked_threads.add(get_ident())

@@ -7,7 +7,7 @@ import os
 import sys
 import threading
 from collections.abc import Callable, Coroutine, Iterator
-from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from functools import partial
@@ -25,6 +25,7 @@ from .._places import describe, place_of, place_of_code, place_of_coroutine, tex
 from .._time import Duration, ms
 from .._values import BadValue, converter_for, decode, dumps, send
 from .attempt import Attempt
+from .django import is_django_used
 from .threads import retire_thread, threads
 from .variables import inherit_variables
 
@@ -45,15 +46,16 @@ class Execution:
         self,
         attempt: Attempt,
         step: Step[Any, Any],
-        *,
         caller: contextvars.Context | None,
         hook: AttemptHook | None,
+        program_loop: asyncio.AbstractEventLoop | None,
         replacement: Callable[..., Any] | None,
-        on_end: Callable[[], object],
+        on_end: Callable[[int], object],
     ) -> None:
-        """A test may give the step a `replacement`, which gets only its inputs."""
+        """A test may give the step a `replacement`, which gets only its inputs. `on_end` gets the id of the call."""
         assert step.function and step._signature, "a worker registers only steps with code"
         self.attempt = attempt
+        self.is_async = is_async(replacement) if replacement else step._is_async
         self.overdue_checks = 0
         self.loop: asyncio.AbstractEventLoop | None = None
         """Where its coroutine runs, if it has one."""
@@ -64,17 +66,14 @@ class Execution:
         self._signature: Signature = step._signature
         self._caller = caller
         self._hook = hook
+        self._program_loop = program_loop
         self._replacement = replacement
         self._on_end = on_end
         self._coroutine: Coroutine[Any, Any, Any] | None = None
         self._thread = 0
 
-    @property
-    def is_async(self) -> bool:
-        return is_async(self._replacement) if self._replacement else self._step._is_async
-
-    def start_in_thread(self, find_loop: Callable[[], asyncio.AbstractEventLoop]) -> None:
-        threads().submit(partial(self._run_in_thread, find_loop))
+    def find_loop(self) -> asyncio.AbstractEventLoop:
+        return self._program_loop or threads().loop
 
     def renew(self, lease_end_ms: int) -> None:
         self.attempt._lease_end_ms = lease_end_ms
@@ -89,28 +88,58 @@ class Execution:
         frame = sys._current_frames().get(threads_at_work[0] if threads_at_work else self._thread)
         return place_of(frame) if frame else "an unknown place"
 
-    def _run_in_thread(self, find_loop: Callable[[], asyncio.AbstractEventLoop]) -> None:
+    def _run_in_thread(self) -> None:
         try:
-            with self.attempt._django, self._in_attempt():
-                output = self._call_function()
-                if asyncio.iscoroutine(output):  # a lambda or a decorator around an async function
-                    self.loop = find_loop()
-                    output, error = asyncio.run_coroutine_threadsafe(self._settle(output), self.loop).result()
-                    if error is not None:
-                        raise error
+            if is_django_used():
+                self.attempt._django.check_thread()
+            self._begin()
+            if self._hook:
+                with self._in_hook(self._hook):
+                    output = self._execute()
+            else:
+                output = self._execute()
         except BaseException as error:
-            self._end(error=error)
+            self._end_in_thread(None, error)
         else:
-            return self._end(output)
+            return self._end_in_thread(output, None)
         retire_thread()
+
+    def _execute(self) -> Any:
+        try:
+            output = self._call_function()
+            if asyncio.iscoroutine(output):  # a lambda or a decorator around an async function
+                self.loop = self.find_loop()
+                output, error = asyncio.run_coroutine_threadsafe(self._settle(output), self.loop).result()
+                if error is not None:
+                    raise error
+        except BaseException as error:
+            self._log_if_unexpected(error)
+            raise
+        return output
+
+    def _end_in_thread(self, output: object, error: BaseException | None) -> None:
+        if is_django_used():  # the step itself may have imported it
+            self.attempt._django.leave_thread(error)
+        self._end(output, error)
 
     async def _run_in_task(self) -> None:
         try:
-            with self._in_attempt():
-                output = await self._await(self._call_function())
+            self._begin()
+            if self._hook:
+                with self._in_hook(self._hook):
+                    output = await self._execute_async()
+            else:
+                output = await self._execute_async()
         except BaseException as error:
             return self._end(error=error)
         self._end(output)
+
+    async def _execute_async(self) -> Any:
+        try:
+            return await self._await(self._call_function())
+        except BaseException as error:
+            self._log_if_unexpected(error)
+            raise
 
     async def _settle(self, coroutine: Coroutine[Any, Any, Any]) -> tuple[Any, BaseException | None]:
         """An exception that leaves a task may end its loop, as `SystemExit` does."""
@@ -120,12 +149,12 @@ class Execution:
             return None, error
 
     async def _await(self, coroutine: Coroutine[Any, Any, Any]) -> Any:
-        task, loop = asyncio.current_task(), asyncio.get_running_loop()
+        task = asyncio.current_task(self.loop)
         assert task, "a coroutine runs in a task"
         self.task = task
         self._thread = self.loop_thread = threading.get_ident()
         self._coroutine = coroutine
-        cancel = partial(_cancel_soon, loop, task)
+        cancel = partial(_cancel_soon, task)
         self.attempt._on_stop.append(cancel)
         try:
             if self.attempt._is_stopped:
@@ -136,26 +165,28 @@ class Execution:
             # The context of the task has the attempt. In a cycle, both would wait for the garbage collector.
             self.attempt._on_stop.remove(cancel)
 
-    @contextmanager
-    def _in_attempt(self) -> Iterator[None]:
+    def _begin(self) -> None:
         self._thread = threading.get_ident()
         if self._caller:
             inherit_variables(self._caller)
         current_attempt.set(self.attempt)
         self.attempt.check()
         self.attempt.inputs = self._read_inputs(self.attempt._input)
+
+    @contextmanager
+    def _in_hook(self, hook: AttemptHook) -> Iterator[None]:
         failure = None
-        with self._hook(self.attempt) if self._hook else nullcontext():
+        with hook(self.attempt):
             try:
                 yield
             except BaseException as error:
                 failure = error
-                self._log_if_unexpected(error)  # within the hook, whose scope or span it belongs to
                 raise
         if failure is not None:
             raise failure  # the hook has swallowed it, but the step has no output
 
     def _log_if_unexpected(self, error: BaseException) -> None:
+        """Call this within the hook, whose scope or span the record belongs to."""
         errors, attempt = leaves_of(error), self.attempt
         if not self._has_followed_stop(errors) and not _meant_outcome(errors):
             names = attempt.number, attempt.step, attempt.run_id
@@ -198,19 +229,26 @@ class Execution:
             answer = error_frame("unrecorded" if error is None else "retry", why)
         kind = answer["error"]["kind"] if "error" in answer else "done"
         log.debug("%s", _OUTCOMES.get(kind, kind))
-        after_last_piece = partial(self.attempt._emitter.close, partial(self._answer, answer))
+        helpers = self.attempt._note_return()
+        if helpers is None:
+            return self._answer_after_last_piece(answer)
         # A step that polls, or has saved the ID of a job, means its process to go on.
         if error is not None and kind != "not_yet" and not self.attempt._has_saved:
-            self.attempt._helpers.kill_processes()
-        self.attempt._helpers.after_last(after_last_piece, has_failed=error is not None)
+            helpers.kill_processes()
+        helpers.after_last(partial(self._answer_after_last_piece, answer), has_failed=error is not None)
+
+    def _answer_after_last_piece(self, answer: Frame) -> None:
+        if emitter := self.attempt._note_last_piece():
+            emitter.close(partial(self._answer, answer))
+        else:
+            self._answer(answer)
 
     def _answer(self, answer: Frame) -> None:
         self.attempt._has_ended = True
-        self._on_end()
+        self._on_end(self.attempt._call)
         if self.attempt._has_read_key:
             answer["read_key"] = True
-        is_job = "answer" in answer and self.loop is None and self._thread == threading.get_ident()
-        self.attempt._pipe.answer_directly(self.attempt._call, answer, may_wait=is_job)
+        self.attempt._pipe.answer(self.attempt._call, answer)
 
     def _write_output(self, output: object) -> Frame:
         converter = self._step._output
@@ -236,12 +274,18 @@ class Execution:
         return {"error": {"kind": kind, "message": describe(error), "traceback": traceback}}
 
 
+def start_in_threads(executions: list[Execution]) -> None:
+    """Starts the attempts of `def` steps."""
+    for execution in executions:
+        threads().submit(execution._run_in_thread)
+
+
 def start_in_loop(loop: asyncio.AbstractEventLoop, executions: list[Execution]) -> None:
     """Starts the attempts of async steps."""
 
     def create_tasks() -> None:
         for execution in executions:
-            execution.task = asyncio.create_task(execution._run_in_task())
+            execution.task = loop.create_task(execution._run_in_task())
 
     for execution in executions:
         execution.loop = loop
@@ -252,9 +296,9 @@ def start_in_loop(loop: asyncio.AbstractEventLoop, executions: list[Execution]) 
             execution._end(error=Stopped())
 
 
-def _cancel_soon(loop: asyncio.AbstractEventLoop, task: asyncio.Task[Any]) -> None:
+def _cancel_soon(task: asyncio.Task[Any]) -> None:
     with suppress(RuntimeError):  # the program has closed its loop
-        loop.call_soon_threadsafe(task.cancel)
+        task.get_loop().call_soon_threadsafe(task.cancel)
 
 
 def _meant_outcome(errors: list[BaseException]) -> Fail | TryAgain | None:

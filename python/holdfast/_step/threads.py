@@ -1,4 +1,4 @@
-"""The threads that execute turns and steps."""
+"""The threads that execute `def` steps, slow turns and other jobs that may block."""
 
 from __future__ import annotations
 
@@ -77,13 +77,17 @@ class Threads:
         with self._lock:
             self._on_their_way -= 1
         job = self._next_job()
-        # If all jobs block, the number of threads doubles with each round.
-        with suppress(RuntimeError):
-            for _ in range(min(len(self._jobs) - self._on_their_way, 2)):
-                self._add_thread()
+        if self._jobs:
+            self._add_threads_for_queue()
         while job:
             contextvars.Context().run(job)
             job = self._next_job()
+
+    def _add_threads_for_queue(self) -> None:
+        """If all jobs block, the number of threads doubles with each round."""
+        with suppress(RuntimeError):
+            for _ in range(min(len(self._jobs) - self._on_their_way, 2)):
+                self._add_thread()
 
     def _next_job(self) -> Callable[[], None] | None:
         try:

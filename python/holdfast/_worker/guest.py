@@ -14,13 +14,13 @@ from .._host import wire
 from .._host.pipe import Frame, Pipe
 from .._places import describe
 from .._step.attempt import Attempt
-from .._step.execution import Execution, start_in_loop
-from .._step.threads import threads
+from .._step.execution import Execution, start_in_loop, start_in_threads
 from .._workflow import guard
 from .._workflow.cx import execute
 from .._workflow.function import Findings, Function
 from .._workflow.handling import handle
 from .registry import Registry
+from .turn_queue import TurnQueue
 from .watchdog import Turn, Watchdog
 
 WATCHED_RUNS = 20
@@ -33,14 +33,17 @@ class Guest:
         name_log_records()
         self.pipe = pipe
         self.registries: list[Registry] = []
-        self.watchdog = Watchdog(pipe, exits_if_stuck=exits_if_stuck)
+        self._turns = TurnQueue(pipe)
+        self.watchdog = Watchdog(pipe, self._turns, exits_if_stuck=exits_if_stuck)
         self.find_replacement: Callable[[str], Callable[..., Any] | None] = lambda _: None
         """Lets a test replace a step."""
         self._is_strict = is_strict
         self._runs = Counter[tuple[str, str | None]]()
         self._functions: dict[int, Function] = {}
-        self._unstarted = defaultdict[asyncio.AbstractEventLoop, list[Execution]](list)
-        pipe.after_frames = self._start_async_steps
+        self._unstarted = defaultdict[asyncio.AbstractEventLoop | None, list[Execution]](list)
+        """The attempts that have arrived, by their event loops. Those of `def` steps have none."""
+        pipe.between_reads = self._turns.execute
+        pipe.before_read = self._start_work
         pipe.handlers.update(
             turn=self._on_turn,
             drop=self._on_drop,
@@ -67,9 +70,9 @@ class Guest:
 
     def _on_end(self, _: object) -> None:
         self.stop_attempts()
-        self._start_async_steps()
         for function in list(self._functions):
             self._drop(function)
+        self._start_work()
 
     def _registry_of(self, function: Function) -> Registry:
         return self.registries[function.start["worker"]]
@@ -77,7 +80,7 @@ class Guest:
     def _on_turn(self, call: int, fields: wire.HostCallTurn) -> None:
         if start := fields["event"].get("start"):
             self._functions[fields["function"]] = self._create_function(start)
-        threads().submit(partial(self._take_turn, self._functions[fields["function"]], call, fields))
+        self._turns.add(partial(self._take_turn, self._functions[fields["function"]], call, fields))
 
     def _create_function(self, start: wire.EventStart) -> Function:
         registry, name = self.registries[start["worker"]], start["workflow"]
@@ -101,11 +104,11 @@ class Guest:
     def _drop(self, number: int) -> None:
         function = self._functions.pop(number)
         if not function.is_over:
-            threads().submit(partial(self._take_turn, function, None, None))
+            self._turns.add(partial(self._take_turn, function, None, None))
 
     def _take_turn(self, function: Function, call: int | None, fields: wire.HostCallTurn | None) -> None:
         blocked_after_s = self._registry_of(function).blocked_after_s
-        if not function.in_turn.acquire(timeout=2 * blocked_after_s):
+        if not function.in_turn.acquire(True, 2 * blocked_after_s):
             return  # a function is dropped while it blocks
         turn = Turn(function, fields["function"] if fields else None, call, threading.current_thread(), blocked_after_s)
         self.watchdog.turns[turn] = True
@@ -119,7 +122,7 @@ class Guest:
             raise Dropped
         try:
             frame: Frame = turn.failure(function.broken) if function.broken else {"answer": answer}
-            self.pipe.answer_directly(call, frame, may_wait=True)
+            self.pipe.answer(call, frame)
         except (TypeError, ValueError) as cause:
             self.pipe.answer(call, turn.failure(f"an option is wrong: {cause} ({function.places_of_requests()})"))
 
@@ -134,23 +137,20 @@ class Guest:
             registry = self._registry_of(function)
             step, caller = function.closures[fields["op"]]
         executions = self.watchdog.executions
-        executions[call] = execution = Execution(
-            Attempt(self.pipe, call, fields),
-            step,
-            caller=caller,
-            hook=registry.hook,
-            replacement=self.find_replacement(step.name),
-            on_end=partial(executions.pop, call),
-        )
-        if execution.is_async:
-            self._unstarted[registry.loop or threads().loop].append(execution)
-        else:
-            execution.start_in_thread(lambda: registry.loop or threads().loop)
+        attempt, replacement = Attempt(self.pipe, call, fields), self.find_replacement(step.name)
+        execution = Execution(attempt, step, caller, registry.hook, registry.loop, replacement, executions.pop)
+        executions[call] = execution
+        self._unstarted[execution.find_loop() if execution.is_async else None].append(execution)
 
-    def _start_async_steps(self) -> None:
+    def _start_work(self) -> None:
         """Waking an event loop is a system call, so the steps that have arrived together share one."""
+        self._turns.move_to_pool()  # any that are left wait behind one that blocks
         while self._unstarted:
-            start_in_loop(*self._unstarted.popitem())
+            loop, executions = self._unstarted.popitem()
+            if loop:
+                start_in_loop(loop, executions)
+            else:
+                start_in_threads(executions)
 
     def _on_ping(self, call: int, _: wire.Empty) -> None:
         pong: wire.Pong = {"blocked_ms": self.watchdog.blocked_ms()}

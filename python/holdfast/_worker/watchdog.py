@@ -27,6 +27,7 @@ from .._step.threads import pause
 from .._workflow import guard
 from .._workflow.function import Function
 from .thread_clock import ThreadClock, processor_time_s
+from .turn_queue import TurnQueue
 
 # The watchdog counts its checks instead of time. It does not run either while a step keeps the interpreter to itself.
 CHECK_EVERY_S = 0.1
@@ -43,7 +44,7 @@ EXIT_CODE = 70
 LAST_WORDS_WITHIN_S = 0.5
 
 
-@dataclass(eq=False)
+@dataclass(eq=False, slots=True)
 class Turn:
     """A turn in progress. Whoever removes it from `Watchdog.turns` answers it: its thread, or the watchdog."""
 
@@ -112,12 +113,13 @@ class _LoopProbe:
 
 
 class Watchdog:
-    def __init__(self, pipe: Pipe, *, exits_if_stuck: bool) -> None:
+    def __init__(self, pipe: Pipe, queue: TurnQueue, *, exits_if_stuck: bool) -> None:
         self.turns: dict[Turn, bool] = {}
         self.executions: dict[int, Execution] = {}
         self.blocked: dict[threading.Thread, float] = {}
         """The threads that it has given up on, with the processor time that they had used at its last check."""
         self._pipe = pipe
+        self._queue = queue
         self._exits_if_stuck = exits_if_stuck
         self._probes: dict[asyncio.AbstractEventLoop, _LoopProbe] = {}
         threading.Thread(target=self._watch, name="holdfast-watchdog", daemon=True).start()
@@ -132,6 +134,7 @@ class Watchdog:
         while self._pipe.is_open or self.executions or self.turns:
             delays_s.append(_wait_for_next_check())
             is_gil_busy = max(delays_s) > sys.getswitchinterval() / 2
+            self._queue.replace_blocked_reader()
             for turn in list(self.turns):
                 self._check_turn(turn, is_gil_busy=is_gil_busy)
             executions = list(self.executions.values())
