@@ -84,7 +84,7 @@ last-release:
 night: ## runs what is too long for CI, with new seeds (root; ONLY=… selects parts, SEED=… repeats a night)
 	@scripts/night $(ONLY)
 
-## Build (PGO=yes gives a faster server, and takes twice as long)
+## Build (PGO=yes gives faster programs, and takes twice as long; `make release` and `make compare` use it unless PGO=no)
 dist: ## builds the optimized programs of all packages in target/bin
 	@echo 'dist: this builds the server; `make check-console` builds the web console' >&2
 	scripts/dist
@@ -110,9 +110,12 @@ kubernetes-alerts: ## writes the alerts of deploy/monitoring/alerts.yml to the r
 	@scripts/pack/kubernetes-alerts >deploy/kubernetes/monitoring/rules.yaml
 bench: wheel ## prints the figures of docs/operate/performance.md; measures Restate as well if PEERS_DIR has restate3.sh
 	@scripts/bench "$${CARGO_TARGET_DIR:-target}/package" $(if $(PEERS_DIR),'$(PEERS_DIR)/restate3.sh')
-compare: ## measures Holdfast in turns with Restate and DBOS (ONLY=rust, typescript or python; PROGRAMS=FOLDER has built programs; Node.js 20.19, micromamba)
+compare: ## measures Holdfast in turns with Restate, DBOS and an earlier release (docs/internals/comparisons.md has the variables; Node.js 20.19, micromamba)
 	@scripts/setup $(python_with_venv)
 	PYTHONPATH=scripts exec python3 -m compare $(if $(ONLY),--only $(ONLY)) $(if $(PROGRAMS),--programs '$(PROGRAMS)') \
+	  $(if $(RELEASE_PROGRAMS),--release-programs '$(RELEASE_PROGRAMS)') $(if $(RELEASE),--release $(RELEASE)) \
+	  $(if $(PEERS),--peers $(PEERS)) $(if $(PARTITIONS),--partitions $(PARTITIONS)) \
+	  $(if $(RESTATE_PARTITIONS),--restate-partitions $(RESTATE_PARTITIONS)) \
 	  $(if $(LOADS),--loads $(LOADS)) $(if $(SECS),--secs $(SECS)) $(if $(ROUNDS),--rounds $(ROUNDS))
 
 ## Check without running

@@ -4,6 +4,7 @@ import filecmp
 import os
 import shutil
 import subprocess
+import tempfile
 from functools import cache
 from pathlib import Path
 
@@ -11,6 +12,7 @@ from .processes import Failure
 
 ROOT = Path(__file__).resolve().parents[2]
 RESTATE = ROOT / "scripts/compare/restate"
+TYPESCRIPT = ROOT / "scripts/compare/typescript"
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "holdfast/compare"
 POSTGRESQL = "postgresql=18.6"
 
@@ -25,15 +27,31 @@ def call(*command: str | Path, folder: Path = ROOT) -> str:
 
 
 def holdfast_programs() -> Path:
-    return (ROOT / call("scripts/dist")).parent
+    """Builds the programs of `make release`."""
+    return (ROOT / call("env", f"PGO={os.environ.get('PGO') or 'auto'}", "scripts/dist")).parent
 
 
-def holdfast_worker_in_typescript() -> Path:
-    call("scripts/tools/node-modules", "typescript")
-    call("node", "typescript/build.js")
-    return ROOT / "typescript/examples/bench.ts"
+def newest_release() -> str:
+    return (ROOT / "released/list").read_text().splitlines()[-1].split()[0]
 
 
+def sources_of(release: str) -> Path:
+    return Path(call("scripts/released", release, "sources"))
+
+
+def holdfast_project(sources: Path, parent: Path) -> Path:
+    """Returns a new folder with today's programs in TypeScript, and with the package of these sources."""
+    project = Path(tempfile.mkdtemp(dir=parent))
+    shutil.copytree(TYPESCRIPT, project, dirs_exist_ok=True)
+    shutil.copy(ROOT / "typescript/examples/bench.ts", project)
+    package = project / "node_modules/holdfast"
+    call("scripts/tools/node-modules", "typescript", folder=sources)
+    call("node", "typescript/build.js", package / "dist", folder=sources)
+    shutil.copy(sources / "typescript/package.json", package)
+    return project
+
+
+@cache
 def newest_node() -> str:
     return call("scripts/tools/with-node", "newest", "node", "--print", "process.execPath")
 
@@ -44,6 +62,7 @@ def restate_packages() -> Path:
     home.mkdir(parents=True, exist_ok=True)
     for name in ("package.json", "package-lock.json", "service.ts"):
         shutil.copy(RESTATE / name, home)
+    shutil.copytree(TYPESCRIPT, CACHE / "typescript", dirs_exist_ok=True)
     installed = home / "node_modules/installed-lock.json"
     if not (installed.exists() and filecmp.cmp(installed, home / "package-lock.json", shallow=False)):
         # The script of one dependency would report the installation.

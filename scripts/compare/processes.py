@@ -6,6 +6,7 @@ import pwd
 import signal
 import socket
 import subprocess
+import sys
 import tempfile
 import time
 import urllib.request
@@ -60,13 +61,16 @@ class Processes:
             self._servers[name] = self._spawn(command, log.fileno(), user)
         self._cleanup.callback(stop, self._servers[name], stop_with)
 
-    def run(self, command: Command, *, user: str | None = None) -> subprocess.CompletedProcess[str]:
+    def run(
+        self, command: Command, *, user: str | None = None, extra_secs: int = 0
+    ) -> subprocess.CompletedProcess[str]:
         process = self._spawn(command, subprocess.PIPE, user)
         name = " ".join(map(str, command))
+        timeout_secs = self._timeout_secs + extra_secs
         try:
-            output, errors = process.communicate(timeout=self._timeout_secs)
+            output, errors = process.communicate(timeout=timeout_secs)
         except subprocess.TimeoutExpired:
-            raise Failure(f"`{name}` has not ended within {self._timeout_secs} s") from None
+            raise Failure(f"`{name}` has not ended within {timeout_secs} s") from None
         finally:
             stop(process, signal.SIGINT)
         if process.returncode != 0:
@@ -132,6 +136,19 @@ def stop(process: subprocess.Popen[str], first_signal: int) -> None:
             process.wait(STOP_SECS)
         os.killpg(process.pid, signal.SIGKILL)
     process.wait()
+
+
+def run_main(name: str, main: Callable[[], None]) -> None:
+    """Turns signals into exceptions, so that the processes are stopped, and prints a failure without a traceback."""
+    for ending in (signal.SIGTERM, signal.SIGHUP):
+        if signal.getsignal(ending) != signal.SIG_IGN:
+            signal.signal(ending, signal.default_int_handler)
+    try:
+        main()
+    except Failure as failure:
+        sys.exit(f"{name}: {failure}")
+    except KeyboardInterrupt:
+        sys.exit(130)
 
 
 def is_free(port: int) -> bool:

@@ -1,12 +1,15 @@
 """Measures three servers of Restate."""
 
 import json
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from string import Template
 
-from .install import RESTATE
-from .loads import Load
+from .install import RESTATE, TYPESCRIPT
+from .loads import Kind, Load
+from .node_callers import call_counters
 from .processes import NODES, Command, Conditions, Processes, http, new_processes
 from .turns import Measurement
 
@@ -33,6 +36,20 @@ class Restate:
     """Starts the service. Its port is added."""
 
     def measure(self, load: Load, partitions: int) -> Measurement:
+        with self._cluster(partitions) as (processes, nodes):
+            options = ["--size", load.size, "--callers", load.callers, *self.conditions.options()]
+            ingresses = [f"--ingress={node.ingress}" for node in nodes]
+            return Measurement.parse(processes.run([self.bench, "load", load.kind, *options, *ingresses]).stdout)
+
+    def measure_typescript(self, load: Load, partitions: int) -> Measurement:
+        if load.kind is not Kind.COUNTER:
+            return self.measure(load, partitions)
+        with self._cluster(partitions) as (processes, nodes):
+            processes.environment["RESTATE_INGRESSES"] = ",".join(node.ingress for node in nodes)
+            return call_counters(processes, TYPESCRIPT / "call-restate.ts", load, self.conditions)
+
+    @contextmanager
+    def _cluster(self, partitions: int) -> Iterator[tuple[Processes, list[Node]]]:
         with new_processes(self.conditions, VARIABLES) as processes:
             nodes = self._start_servers(processes, partitions)
             port = processes.port()
@@ -42,9 +59,7 @@ class Restate:
             # Each call goes to a random partition.
             probes = nodes * 2 * partitions
             processes.wait_until("it answers", lambda: all(http(node.ingress, "/Bench/steps", 2) for node in probes))
-            options = ["--size", load.size, "--callers", load.callers, *self.conditions.options()]
-            ingresses = [f"--ingress={node.ingress}" for node in nodes]
-            return Measurement.parse(processes.run([self.bench, "load", load.kind, *options, *ingresses]).stdout)
+            yield processes, nodes
 
     def _start_servers(self, processes: Processes, partitions: int) -> list[Node]:
         nodes = [Node(processes.address(), processes.address(), processes.address()) for _ in range(NODES)]

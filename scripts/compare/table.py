@@ -1,6 +1,6 @@
 """The results as a table in Markdown."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from statistics import median
 
 from .loads import Load
@@ -18,16 +18,23 @@ def rows(load: Load, best: Sequence[Series]) -> list[str]:
 
 def row(load: Load, series: Series, holdfast: Series) -> str:
     rates = [measurement.runs_per_s * load.units_per_run for measurement in series.measurements]
+    node_mib = median_if_known((measurement.node_mib for measurement in series.measurements), ",.0f")
+    memory = f", {node_mib} MiB in a node" if node_mib else ""
     cells = [
         str(load),
         series.side.name,
         str(series.partitions),
-        f"{with_range(median(rates), rates, ',.0f')} {load.unit}",
-        f"{median(measurement.p50_ms for measurement in series.measurements):,.1f}",
-        f"{median(measurement.p99_ms for measurement in series.measurements):,.1f}",
+        f"{with_range(median(rates), rates, ',.0f')} {load.unit}{memory}",
+        median_if_known((measurement.p50_ms for measurement in series.measurements), ",.1f"),
+        median_if_known((measurement.p99_ms for measurement in series.measurements), ",.1f"),
         "" if series is holdfast else ratio(holdfast, series),
     ]
     return f"| {' | '.join(cells)} |"
+
+
+def median_if_known(values: Iterable[float | None], style: str) -> str:
+    known = [value for value in values if value is not None]
+    return format(median(known), style) if known else ""
 
 
 def ratio(holdfast: Series, peer: Series) -> str:

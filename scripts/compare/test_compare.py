@@ -1,14 +1,18 @@
 """The order of turns, the arithmetic and the checks of the comparison, without any peer."""
 
 import asyncio
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from . import table
-from .loads import Load
+from .languages import assign_loads
+from .loads import Kind, Load
 from .processes import Conditions, Failure, new_processes
 from .python import callers
+from .python.orders import new_order, total_cents
+from .train_host import verify_counts
 from .turns import Measurement, Series, Side, take_turns
 
 LOAD = Load.parse("steps10x64")
@@ -69,7 +73,43 @@ def test_the_callers_report_their_rate_and_percentiles() -> None:
 
 def test_a_wrong_output_ends_the_comparison() -> None:
     with pytest.raises(Failure, match="returned 44 instead of 45"):
-        asyncio.run(callers.measure(lambda *_: asyncio.sleep(0, 44), LOAD, secs=60))
+        asyncio.run(callers.Runs(LOAD, lambda *_: asyncio.sleep(0, 44)).measure(secs=60))
+
+
+def test_a_counter_that_loses_a_request_ends_the_comparison() -> None:
+    counters = callers.Counters(Load.parse("counter1x2"), lambda _: asyncio.sleep(0.01, 1))
+    with pytest.raises(Failure, match="counter-0 has lost or repeated a request"):
+        asyncio.run(counters.measure(secs=1))
+
+
+def test_a_run_with_orders_has_to_return_the_sum_of_all_their_lines() -> None:
+    assert Load.parse("orders3x1").output == sum(total_cents(new_order(number)) for number in range(3))
+
+
+def test_a_side_gets_no_turn_at_a_load_that_it_lacks() -> None:
+    assert order_of(side("A", {1: [1]}), replace(side("B", {1: [1]}), lacks=[Kind.STEPS]), rounds=1) == "A1"
+
+
+def test_each_language_gets_the_loads_that_it_has_and_no_load_is_dropped() -> None:
+    names = ["payload1x1", "orders1x1"]
+    payload, orders = map(Load.parse, names)
+    assert assign_loads(["rust", "python"], names) == {"rust": [payload], "python": [orders]}
+    with pytest.raises(Failure, match="orders1x1 does not exist in rust"):
+        assign_loads(["rust"], names)
+
+
+def test_a_backlog_has_a_rate_and_the_memory_of_the_largest_node() -> None:
+    output = '{"bench": "backlog", "rss_mib": [150, 152, 149]}\n{"bench": "draining", "runs_per_s": 7}'
+    (row,) = table.rows(Load.parse("backlog1000x4"), [Series(side("A", {}), 1, [Measurement.parse_backlog(output)])])
+    assert "| 7 (7\N{EN DASH}7) runs/s, 152 MiB in a node |  |  |" in row
+
+
+def test_one_host_without_counts_ends_the_training(tmp_path: Path) -> None:
+    (tmp_path / "host-1.profraw").write_text("counts")
+    verify_counts(tmp_path)
+    (tmp_path / "host-2.profraw").touch()
+    with pytest.raises(Failure, match="no counts"):
+        verify_counts(tmp_path)
 
 
 def test_a_failed_run_ends_the_comparison() -> None:
@@ -86,7 +126,7 @@ def test_a_server_that_exits_ends_the_comparison_with_its_log(tmp_path: Path, mo
     assert not list(tmp_path.iterdir())
 
 
-@pytest.mark.parametrize("name", ["steps10", "steps10x0", "naps1x1", "children10x2"])
+@pytest.mark.parametrize("name", ["steps10", "steps10x0", "naps1x1", "children10x2", "backlog1000x1", "backlog9x4"])
 def test_a_load_that_cannot_be_measured_is_refused(name: str) -> None:
     with pytest.raises(Failure, match="write"):
         Load.parse(name)

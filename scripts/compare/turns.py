@@ -1,11 +1,11 @@
 """The order of the measurements, and the choice of each side's number of partitions."""
 
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field
 from statistics import median
 
-from .loads import Load
+from .loads import Kind, Load
 from .processes import Failure
 
 PARTITIONS = (1, 3, 8, 24)
@@ -16,8 +16,10 @@ FINALISTS = 2
 @dataclass(frozen=True)
 class Measurement:
     runs_per_s: float
-    p50_ms: float
-    p99_ms: float
+    p50_ms: float | None = None
+    p99_ms: float | None = None
+    node_mib: int | None = None
+    """The memory of the largest node. A backlog has this figure, and no latencies."""
 
     @staticmethod
     def parse(output: str) -> "Measurement":
@@ -27,6 +29,14 @@ class Measurement:
             raise Failure(f"runs have failed, or none has ended: {output}")
         return Measurement(fields["runs_per_s"], fields["p50_ms"], fields["p99_ms"])
 
+    @staticmethod
+    def parse_backlog(output: str) -> "Measurement":
+        """Reads the lines of `holdfast bench backlog --json`."""
+        parts = {part["bench"]: part for part in map(json.loads, output.splitlines())}
+        if not parts["draining"]["runs_per_s"]:
+            raise Failure(f"no run of the backlog has ended: {output}")
+        return Measurement(parts["draining"]["runs_per_s"], node_mib=max(parts["backlog"]["rss_mib"]))
+
 
 @dataclass(frozen=True)
 class Side:
@@ -34,6 +44,7 @@ class Side:
     measure: Callable[[Load, int], Measurement]
     """Measures a load on a new cluster with this number of partitions."""
     partitions: Sequence[int] = PARTITIONS
+    lacks: Collection[Kind] = ()
 
 
 @dataclass
@@ -49,7 +60,8 @@ class Series:
 
 
 def take_turns(sides: Sequence[Side], load: Load, rounds: int, report: Callable[[Load, Series], None]) -> list[Series]:
-    """Returns the best series of each side. Calls `report` after each measurement."""
+    """Returns the best series of each side that has the load. Calls `report` after each measurement."""
+    sides = [side for side in sides if load.kind not in side.lacks]
 
     def measure(series: Series) -> None:
         series.measurements.append(series.side.measure(load, series.partitions))

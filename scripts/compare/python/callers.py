@@ -1,7 +1,8 @@
-"""The callers of both sides: each starts a run, checks its result, and starts the next one."""
+"""The callers of both sides: each starts a run or sends a request, waits for its result, and repeats that."""
 
 import asyncio
 import dataclasses
+import itertools
 import json
 import math
 import sys
@@ -12,34 +13,67 @@ from ..loads import Load
 from ..processes import Command, Conditions, Failure
 from ..turns import Measurement
 
-Execute = Callable[[str, int], Awaitable[int]]
-"""Executes a run with this ID and this number of steps."""
+
+@dataclasses.dataclass
+class Runs:
+    load: Load
+    execute: Callable[[str, int], Awaitable[int]]
+    """Executes a run with this ID and this number of steps."""
+
+    async def measure(self, secs: int) -> Measurement:
+        return await measure(self._call, self.load.callers, secs)
+
+    async def _call(self, caller: int) -> None:
+        output = await self.execute(f"{time.monotonic_ns()}-{caller}", self.load.size)
+        if output != self.load.output:
+            raise Failure(f"a run has returned {output} instead of {self.load.output}")
+
+
+class Counters:
+    def __init__(self, load: Load, add: Callable[[str], Awaitable[int]]) -> None:
+        """`add` adds 1 to the counter with this ID, and returns its sum."""
+        self._callers = load.callers
+        self._add = add
+        self._replies: dict[str, list[int]] = {f"counter-{number}": [] for number in range(load.size)}
+        self._ids = itertools.cycle(self._replies)
+
+    async def measure(self, secs: int) -> Measurement:
+        measurement = await measure(self._call, self._callers, secs)
+        for id, sums in self._replies.items():
+            if sorted(sums) != list(range(1, len(sums) + 1)):
+                raise Failure(f"{id} has lost or repeated a request")
+        return measurement
+
+    async def _call(self, _caller: int) -> None:
+        id = next(self._ids)
+        self._replies[id].append(await self._add(id))
 
 
 def command_of(program: str, load: Load, conditions: Conditions) -> Command:
-    """The arguments for Python that `print_measurement` reads."""
+    """The arguments for Python that `given_load` and `print_measurement` read."""
     return ["-m", f"{__package__}.{program}", load, conditions.warm_up_secs, conditions.secs]
 
 
-async def print_measurement(execute: Execute) -> None:
-    name, warm_up_secs, secs = sys.argv[1:]
-    load = Load.parse(name)
-    await measure(execute, load, int(warm_up_secs))
-    print(json.dumps(dataclasses.asdict(await measure(execute, load, int(secs)))))
+def given_load() -> Load:
+    return Load.parse(sys.argv[1])
 
 
-async def measure(execute: Execute, load: Load, secs: int) -> Measurement:
+async def print_measurement(callers: Runs | Counters) -> None:
+    warm_up_secs, secs = map(int, sys.argv[2:])
+    await callers.measure(warm_up_secs)
+    print(json.dumps(dataclasses.asdict(await callers.measure(secs))))
+
+
+async def measure(call: Callable[[int], Awaitable[None]], callers: int, secs: int) -> Measurement:
     latencies_ms: list[float] = []
     begin = time.monotonic()
 
     async def call_repeatedly(caller: int) -> None:
         while (started := time.monotonic()) < begin + secs:
-            output = await execute(f"{time.monotonic_ns()}-{caller}", load.size)
-            if output != load.output:
-                raise Failure(f"a run has returned {output} instead of {load.output}")
+            await call(caller)
             latencies_ms.append((time.monotonic() - started) * 1000)
 
-    await asyncio.gather(*map(call_repeatedly, range(load.callers)))
+    await asyncio.gather(*map(call_repeatedly, range(callers)))
     return summarize(latencies_ms, time.monotonic() - begin)
 
 

@@ -1,11 +1,13 @@
-"""The workflow with DBOS, for the database in DATABASE_URL."""
+"""The workflows with DBOS, for the database in DATABASE_URL."""
 
 import asyncio
 import os
 
 from dbos import DBOS, SetWorkflowID
 
-from .callers import print_measurement
+from ..loads import Kind
+from .callers import Runs, given_load, print_measurement
+from .orders import Order, new_order, total_cents
 
 
 @DBOS.step()
@@ -18,10 +20,26 @@ async def steps(count: int) -> int:
     return sum([await noop(number) for number in range(count)])
 
 
-async def execute(id: str, count: int) -> int:
-    with SetWorkflowID(id):
-        output: int = await steps(count)
-    return output
+@DBOS.step()
+async def fetch_order(number: int) -> Order:
+    return new_order(number)
+
+
+@DBOS.workflow()
+async def orders(count: int) -> int:
+    return sum([total_cents(await fetch_order(number)) for number in range(count)])
+
+
+async def main() -> None:
+    load = given_load()
+    workflow = orders if load.kind is Kind.ORDERS else steps
+
+    async def execute(id: str, count: int) -> int:
+        with SetWorkflowID(id):
+            output: int = await workflow(count)
+        return output
+
+    await print_measurement(Runs(load, execute))
 
 
 if __name__ == "__main__":
@@ -29,6 +47,6 @@ if __name__ == "__main__":
     DBOS(config={"name": "bench", "system_database_url": url, "log_level": "WARNING", "enable_otlp": False})
     DBOS.launch()
     try:
-        asyncio.run(print_measurement(execute))
+        asyncio.run(main())
     finally:
         DBOS.destroy()

@@ -10,9 +10,14 @@ use tokio::task::JoinSet;
 
 pub type Failure = Box<dyn std::error::Error + Send + Sync>;
 
+/// As in `scripts/compare/loads.py`.
+const ORDER_CENTS: u64 = 2190;
+
 #[derive(Clone, Copy, clap::ValueEnum)]
 enum Kind {
     Steps,
+    /// Only the service in TypeScript has it
+    Orders,
     Payload,
     Children,
     Counter,
@@ -104,6 +109,7 @@ impl Callers {
         let size = self.load.size;
         let (handler, expected) = match self.load.kind {
             Kind::Steps => ("Bench/steps", (0..size).sum()),
+            Kind::Orders => ("Bench/orders", ORDER_CENTS * (1..=size).sum::<u64>()),
             Kind::Payload => ("Bench/payload", size),
             Kind::Children => ("Bench/children", size),
             Kind::Counter => return self.add_to_next_counter(ingress).await,
