@@ -3,6 +3,7 @@
 It builds the program with cargo, unless `scripts/pack/wheels` has set these variables:
 
     HOLDFAST_WHEEL_PROGRAM    the path of the program
+    HOLDFAST_WHEEL_FEATURES   the features that it has beyond those of a build by this hook, for its licences
     HOLDFAST_WHEEL_PLATFORM   the platform tags, if the program is static and so runs on other systems than this one
 """
 
@@ -53,7 +54,12 @@ class AddProgram(BuildHookInterface[Any]):
 
         self._work = TemporaryDirectory()
         notices = Path(self._work.name, NOTICES)
-        _write_notices(notices, [*(["--static"] if portable_tags else []), *self.config["cargo"]])
+        options = list(self.config["cargo"])
+        if portable_tags:
+            options.append("--static")
+        if features := os.environ.get("HOLDFAST_WHEEL_FEATURES"):
+            options += ["--features", features]
+        _write_notices(notices, options)
         licences = f"{self.metadata.name.replace('-', '_')}-{self.metadata.version}.dist-info/licenses"
         for file in (SOURCES / "LICENSE-APACHE", SOURCES / "LICENSE-MIT", notices):
             build_data["force_include"][str(file)] = f"{licences}/{file.name}"

@@ -1,44 +1,71 @@
-# Builds the program `holdfast` with profile-guided optimization. scripts/dist sources this file.
+# Makes the profile with which scripts/dist optimizes the server and the host. That script sources this file.
 
-# The compiler optimizes code for size if none of these loads executes it.
+training_secs=4
+# The compiler optimizes code for size if none of these loads executes it. scripts/compare/train_host.py has those of the host.
 training_loads=(
   'steps --conc 256' 'steps --conc 1' 'submit --conc 256' 'signals --conc 64' 'raft --conc 256' 'payload --conc 16'
-  'requests --entities 1000 --conc 256' 'streams' 'map --items 20000 --in-flight 200' 'children --children 1000'
-  'sleepers --runs 10000 --due 2000'
+  'requests --entities 1000 --conc 256' 'requests --handlers --entities 1000 --conc 256' 'streams'
+  'map --items 20000 --in-flight 200' 'children --children 1000' 'sleepers --runs 10000 --due 2000'
 )
 
-# Sets `profdata` to the program llvm-profdata that fits the compiler. Fails if it is missing and cannot be installed.
-find_profdata() {
-  profdata=$(rustc --print target-libdir)/../bin/llvm-profdata
-  [ -x "$profdata" ] || rustup component add llvm-tools >&2
+llvm_major() { sed -n 's/.*LLVM version:\{0,1\} \([0-9]*\).*/\1/p'; }
+
+# Sets `profdata` to a program llvm-profdata that reads the counts of this compiler, whose format changes with the major version.
+find_profdata() { # MAJOR-VERSION
+  local of_rustup
+  of_rustup=$(rustc --print target-libdir)/../bin/llvm-profdata
+  for profdata in "$of_rustup" "llvm-profdata-$1" llvm-profdata; do
+    [ "$("$profdata" merge --version 2>/dev/null | llvm_major)" != "$1" ] || return 0
+  done
+  profdata=$of_rustup
+  rustup component add llvm-tools >&2 && [ -x "$profdata" ]
 }
 
-# Executes a command that builds the program twice: with counters, which three nodes, a worker and a client fill under load, and then
-# with their result. The first build is repeated only if the sources or the compiler have changed.
-build_with_pgo() { # PROGRAM COMMAND…
-  local counted=$1.profdata sources=(Cargo.lock Cargo.toml "$(rustc --print sysroot)/bin/rustc")
-  sources+=({cli,client,codec,common,local,node,proto,raft,scheduler}/{Cargo.toml,src})
-  if [ ! -f "$counted" ] || [ -n "$(find "${sources[@]}" -newer "$counted" -print -quit)" ]; then
-    RUSTFLAGS="${RUSTFLAGS:-} -Cprofile-generate=$1.counts" "${@:2}"
-    count_under_load "$1" "$1.counts" "$counted"
+# Turns PGO=auto into yes or no. Installs what the training needs, so that nothing is found missing after a long build.
+prepare_pgo() {
+  [ "$PGO" != no ] || return 0
+  local major missing
+  major=$(rustc -vV | llvm_major)
+  if find_profdata "$major"; then
+    PGO=yes
+    scripts/setup python-3.11
+    scripts/tools/node-modules typescript
+    scripts/tools/with-node newest true
+  else
+    missing="llvm-profdata of LLVM $major is missing; run \`rustup component add llvm-tools\`, or install llvm-$major on Debian"
+    [ "$PGO" = auto ] || fail "$missing"
+    echo "dist: warning: building without profile-guided optimization, because $missing" >&2
+    PGO=no
   fi
-  RUSTFLAGS="${RUSTFLAGS:-} -Cprofile-use=$counted" "${@:2}"
 }
 
-count_under_load() { # PROGRAM FOLDER-OF-COUNTS RESULT
-  local load nodes
-  rm -rf "$2"
+# Writes the profile of the programs with counters, unless it exists for the same programs. Cargo compiles everything again whenever
+# this file is written. Both programs share it, and so the libraries that they have in common.
+update_profile() { # PROGRAMS PROFILE
+  local counts=$2.counts checksums
+  checksums=$(cd "$1" && cksum holdfast holdfast-host)
+  if [ -f "$2" ] && [ "$(cat "$2.programs" 2>/dev/null)" = "$checksums" ]; then return; fi
+  rm -rf "$2.programs" "$counts"
+  mkdir -p "$counts"
+  train_server "$1/holdfast" "$counts"
+  PYTHONPATH=scripts python3 -m compare.train_host "$1" "$counts" "$training_secs" >&2
+  "$profdata" merge -o "$2" "$counts"/{server,host}-*.profraw
+  echo "$checksums" >"$2.programs"
+  rm -rf "$counts"
+}
+
+train_server() ( # PROGRAM FOLDER-OF-COUNTS
+  unset "${!HOLDFAST_@}"
+  export LLVM_PROFILE_FILE=$2/server-%m.profraw HOLDFAST_DISK__SOFT=0 HOLDFAST_DISK__HARD=0
   for load in "${training_loads[@]}"; do
     # shellcheck disable=SC2086 # $load has several arguments
-    (unset "${!HOLDFAST_@}"; "$1" bench $load --local 3 --secs 4 >&2)
+    "$1" bench $load --local 3 --secs "$training_secs" >&2
   done
-  "$profdata" merge -o "$3.new" "$2"
+  # With more nodes, this benchmark would kill the leader, and its counts would be lost.
+  "$1" bench backlog --runs 10000 --slow-runs 1 --step-ms 50 --local 1 --secs "$training_secs" >&2
+
   # Without the counts of the nodes, the compiler would optimize their code for size, as if it never ran.
-  nodes=$("$profdata" show --counts --function=apply_client_command "$3.new")
-  if ! grep -q 'counts: .*[1-9]' <<<"$nodes"; then
-    echo "${0##*/}: the nodes of the benchmarks wrote no counts; they may have been killed" >&2
-    exit 1
-  fi
-  mv "$3.new" "$3"
-  rm -rf "$2"
-}
+  "$profdata" merge -o "$2/server.profdata" "$2"/server-*.profraw
+  commands=$("$profdata" show --counts --function=holdfast_scheduler8commands "$2/server.profdata")
+  grep -q 'counts: .*[1-9]' <<<"$commands" || fail "the nodes of the benchmarks wrote no counts; they may have been killed"
+)
