@@ -254,6 +254,13 @@ test-debian-package: ## installs, starts, upgrades and removes the Debian packag
 	$(ready)
 	$(program)
 	scripts/try/debian $(bin)
+test-container-image: ## packs the container image, and audits orders on three nodes in it while the leader is killed (root; ENGINE=docker)
+	@export ENGINE=$(or $(ENGINE),podman)
+	scripts/setup python3 strip:binutils debootstrap
+	[ "$$ENGINE" != podman ] || scripts/setup podman runc iptables /usr/lib/podman/netavark:netavark /usr/lib/podman/aardvark-dns:aardvark-dns
+	$(if $(PROGRAMS),,$(ready); $(program))
+	archive=$$(scripts/pack/image $(bin) $(debug_packages))
+	ARCHIVE=$$archive docker/try
 test-manifests: ## validates the Kubernetes manifests and docker/compose.yaml, with their commands and settings
 	@scripts/setup $(python_with_venv)
 	$(ready)
@@ -310,6 +317,11 @@ test-guest-faults: ## briefly tests workers in Python and TypeScript under fault
 	$(harness)
 	scripts/test/python jepsen/python
 	scripts/test/typescript test/faults/under-faults.ts
+python-faults: ## tests workers in Python under faults, for about ten minutes
+	@scripts/setup /proc $(python)
+	$(ready)
+	$(harness)
+	PROGRAMS="$(programs)" SEED=$(or $(SEED),42) scripts/test/python-faults
 typescript-faults: ## tests workers in TypeScript under faults, for about ten minutes (Node.js 20.19)
 	@$(ready)
 	$(harness)
@@ -361,6 +373,11 @@ test-planted-bugs: ## plants bugs in a copy of the sources, and checks that the 
 	@$(ready)
 	$(harness)
 	$(jepsen) selftest --tests --clusters
+test-planted-bugs-real: ## checks that test runs with real processes find their planted bugs (root)
+	@scripts/setup /proc ip:iproute2 iptables faketime strace
+	$(ready)
+	$(harness)
+	$(jepsen) selftest --real
 fuzz: ## gives arbitrary bytes to every decoder (FOR=1m of processor time for each)
 	@$(ready)
 	$(harness)
