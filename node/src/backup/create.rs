@@ -38,8 +38,8 @@ use crate::{
 /// Uploads are slower than disks and networks, so that they do not delay the syncs of the log.
 const BYTES_PER_SECOND: u64 = 64 << 20;
 const DAY_MS: u64 = 86_400_000;
-/// How the names of RocksDB's tables end. A table never changes, and no other table gets its name.
-const TABLE: &str = ".sst";
+/// How the names of RocksDB's tables and blob files end. Such a file never changes, and no other one gets its name.
+const IMMUTABLE: [&str; 2] = [".sst", ".blob"];
 
 #[derive(Debug, Default)]
 pub struct Progress {
@@ -232,12 +232,12 @@ fn new_id(unix_ms: u64) -> String {
     format!("{}-{}", id_time(unix_ms), &unique[..8])
 }
 
-/// The tables of the previous backup by name, if the same node made it. They need not be read again.
+/// The immutable files of the previous backup by name, if the same node made it. They need not be read again.
 fn known_files(previous: Option<&Manifest>, current: &Manifest) -> BTreeMap<String, StoredFile> {
     let previous = previous.filter(|previous| previous.incarnation == current.incarnation);
     let files = previous.into_iter().flat_map(|previous| &previous.files);
-    let tables = files.filter(|file| file.name.ends_with(TABLE));
-    tables
+    files
+        .filter(|file| IMMUTABLE.iter().any(|end| file.name.ends_with(end)))
         .map(|file| (file.name.clone(), file.clone()))
         .collect()
 }

@@ -3,6 +3,8 @@
 //! RocksDB compacts when much is written, so a node that is idle, or that refuses runs, would keep its files forever.
 //! All groups share these files, so there is one task for each database.
 
+mod blobs;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,10 +18,11 @@ use crate::log::ages::MARKS_PER_AGE;
 use crate::machine::Machine;
 use crate::platform;
 use crate::replica::Replica;
+use blobs::BlobFiles;
 
 /// How much of the log one check reads to learn the sizes of its entries.
 const MEASURE_BYTES: u64 = 128 << 20;
-/// A compaction of the state was worth its time if it has freed this share of the tables.
+/// A compaction of the state was worth its time if it has freed this share of its files.
 const FREED_PERCENT_MIN: u64 = 10;
 /// After any other, the next one waits this many times as long as it took.
 const PAUSE_FACTOR: u32 = 50;
@@ -236,11 +239,17 @@ struct StateFiles {
     /// How much was written before the last compaction.
     compacted: u64,
     paused_until: Option<Instant>,
+    blobs: BlobFiles,
 }
 
 impl StateFiles {
-    /// Compacts the state while the disk is nearly full. Nothing says beforehand how much that frees.
     fn check<M: Machine>(&mut self, groups: &Groups<M>) -> Result<(), StorageFault> {
+        let compacted = self.free_space(groups);
+        self.blobs.check(groups, &self.room).and(compacted)
+    }
+
+    /// Compacts the state while the disk is nearly full. Nothing says beforehand how much that frees.
+    fn free_space<M: Machine>(&mut self, groups: &Groups<M>) -> Result<(), StorageFault> {
         let (db, began) = (&groups.db, Instant::now());
         let writes = db.writes();
         if !groups.disk_usage().is_low

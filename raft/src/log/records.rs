@@ -7,6 +7,7 @@
 //! 00 "starts"                       -> number of starts of the node  {format u8, u64, crc32}
 //! 00 "working"                      -> when the cluster worked  {format u8, WorkingTimes, crc32}
 //! 00 "erased"                       -> when purged entries were erased, in ms  {format u8, u64, crc32}
+//! 00 "erased-blobs"                 -> the same for deleted rows in the blob files of the state
 //! 00 "ages" | group u32             -> when entries were applied  {format u8, (index u64, ms u64)*, crc32}
 //! 00 "peer" | uuid | group u32      -> a number that is known about another node  {format u8, u64, crc32}
 //! 01 | group u32 | 01               -> vote       {format u8, term u64, node u64, committed u8, crc32}
@@ -34,6 +35,8 @@ pub(crate) const STARTS: &[u8] = b"\x00starts";
 pub(crate) const WORKING: &[u8] = b"\x00working";
 #[cfg(not(holdfast_sim))]
 pub(crate) const ERASED: &[u8] = b"\x00erased";
+#[cfg(not(holdfast_sim))]
+pub(crate) const BLOBS_ERASED: &[u8] = b"\x00erased-blobs";
 
 #[cfg(not(holdfast_sim))]
 pub(crate) fn ages_key(group: GroupId) -> Vec<u8> {

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::MutexGuard;
 
 use super::db::{StateDb, stored_key};
 use super::options::options_with_threads;
@@ -26,7 +27,7 @@ pub struct Checkpoint {
     _counted: Arc<()>,
 }
 
-/// A file of a checkpoint. Tables never change, so two of the same node with the same name are equal.
+/// A file of a checkpoint. Tables and blob files never change, so two of the same node with the same name are equal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CheckpointFile {
     pub name: String,
@@ -37,6 +38,11 @@ pub struct CheckpointFile {
 impl StateDb {
     pub(crate) fn has_checkpoint(&self) -> bool {
         Arc::strong_count(&self.checkpoints) > 1
+    }
+
+    /// No checkpoint is made while the result exists.
+    pub(crate) fn delay_checkpoints(&self) -> MutexGuard<'_, ()> {
+        self.all_tables.lock()
     }
 
     /// Makes a checkpoint of everything that is written. Blocking.
@@ -89,7 +95,7 @@ impl Checkpoint {
         Ok((pointer.last.map_or(0, |id| id.index), pointer.digest))
     }
 
-    /// Reads all rows, so that RocksDB compares the checksums of its tables. Blocking.
+    /// Reads all rows, so that RocksDB compares the checksums of its tables and blob files. Blocking.
     pub fn verify_tables(&self) -> Result<(), StorageFault> {
         let mut options = ReadOptions::default();
         options.fill_cache(false);

@@ -94,7 +94,7 @@ impl StateDb {
             crate::platform::needs_repair(&path).unwrap_or(damaged)
         })?;
         has_ident(&rocks, &path, &ident(node, incarnation))?; // a new database may have none
-        Ok(Arc::new(Self::new(rocks, folder)))
+        Self::new(rocks, folder).map(Arc::new)
     }
 
     pub(super) fn open_with(options: &Options, folder: &Path) -> Result<Self, StorageFault> {
@@ -105,11 +105,11 @@ impl StateDb {
         // A state whose name is lost with the power cannot be rebuilt once the log is purged.
         let failed = |cause| StorageFault::io(format!("syncing {}", folder.display()), cause);
         crate::folder::sync(folder).map_err(failed)?;
-        Ok(Self::new(rocks, folder))
+        Self::new(rocks, folder)
     }
 
-    fn new(rocks: DB, folder: &Path) -> Self {
-        Self {
+    fn new(rocks: DB, folder: &Path) -> Result<Self, StorageFault> {
+        let db = Self {
             rocks: Arc::new(rocks),
             staging: folder.join("state-staging"),
             protected_parts: Mutex::default(),
@@ -117,7 +117,10 @@ impl StateDb {
             checkpoints: Arc::default(),
             #[cfg(not(holdfast_sim))]
             all_tables: Mutex::default(),
-        }
+        };
+        #[cfg(not(holdfast_sim))]
+        db.verify_blob_files()?;
+        Ok(db)
     }
 
     /// Deletes what the last process has left, except parts of snapshots.
@@ -286,7 +289,7 @@ pub struct DbStats {
 
 impl DbStats {
     pub(crate) fn of(name: &'static str, db: &DB) -> Self {
-        let number = |property: &str| db.property_int_value(property).ok().flatten().unwrap_or(0);
+        let number = |property: &str| super::sizes::property(db, property);
         let text = |property: &str| db.property_value(property).ok().flatten();
         let l0_files = text("rocksdb.num-files-at-level0").and_then(|files| files.parse().ok());
         let stall_seconds = text("rocksdb.dbstats").and_then(|stats| parse_stall_seconds(&stats));

@@ -169,7 +169,7 @@ impl<M: Machine> GroupState<M> {
         let from = prefix(self.shared.group, generation);
         let to = prefix(self.shared.group, generation + 1);
         let db = &self.shared.db.rocks;
-        let sizes = db.get_approximate_sizes(&[Range::new(&from, &to)]);
+        let sizes = super::sizes::approximate_bytes(db, &[Range::new(&from, &to)]);
         sizes.first().copied().unwrap_or_default()
     }
 

@@ -4,6 +4,8 @@
 //! reach the disk in one batch, in log order.
 
 #[cfg(not(holdfast_sim))]
+mod blob_files;
+#[cfg(not(holdfast_sim))]
 mod checkpoint;
 mod db;
 #[cfg(not(holdfast_sim))]
@@ -16,6 +18,7 @@ mod options;
 pub(crate) mod pointer;
 mod restored;
 mod rows;
+mod sizes;
 mod snapshot;
 mod snapshot_part_list;
 mod snapshot_part_reader;
@@ -25,6 +28,8 @@ mod snapshot_staging;
 mod space;
 mod stopped;
 
+#[cfg(not(holdfast_sim))]
+pub(crate) use blob_files::BlobFile;
 #[cfg(not(holdfast_sim))]
 pub use checkpoint::{Checkpoint, CheckpointFile};
 #[cfg(holdfast_sim)]
@@ -40,3 +45,5 @@ pub use snapshot::{Block, Blocks, KeptPart, PartEnd, Progress, SnapshotId, Snaps
 pub(crate) use snapshot_part_reader::{PartReader, Piece, ReadParts};
 pub use snapshot_parts::PartStaging;
 pub use snapshot_staging::{SnapshotData, Staged, Staging};
+#[cfg(not(holdfast_sim))]
+pub(crate) use space::COMPACTION_BYTES_MAX;

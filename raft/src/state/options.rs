@@ -7,7 +7,7 @@ use crate::platform::rocksdb::{
 
 use super::db::PREFIX_BYTES;
 
-/// The block cache of all groups. It has room for the filters and indexes of about ten million runs. Each start of a
+/// The cache of all groups. It has room for the filters and indexes of about ten million runs. Each start of a
 /// run reads them, to learn that its id is free, unless it lies in one of the `KeyGaps`. With a smaller cache it would
 /// read them from files.
 const CACHE_BYTES: usize = 128 << 20;
@@ -28,6 +28,11 @@ const LEVEL_ZERO_FILES: i32 = 8;
 /// are too small for a large snapshot: if there are deletions below it, all of its tables begin in level 0.
 const LEVEL_ZERO_SLOWDOWN: i32 = 64;
 const LEVEL_ZERO_STOP: i32 = 1_024;
+
+/// Rows of this size are kept in blob files, which merges do not rewrite.
+const BLOB_BYTES_MIN: u64 = 32 << 10;
+/// As large as a table. A rewrite needs room for at least one file.
+const BLOB_FILE_BYTES: u64 = 64 << 20;
 
 /// More than any disk writes. While rows are loaded, there is no log whose syncs could become slow.
 const LOADING_BYTES_PER_SECOND: i64 = 16 << 30;
@@ -57,7 +62,8 @@ pub(super) fn ingested_table_options() -> Options {
 /// A test reads back what RocksDB makes of these options.
 fn options() -> Options {
     let mut blocks = table_options();
-    blocks.set_block_cache(&Cache::new_hyper_clock_cache(CACHE_BYTES, 0));
+    let cache = Cache::new_hyper_clock_cache(CACHE_BYTES, 0);
+    blocks.set_block_cache(&cache);
     blocks.set_cache_index_and_filter_blocks(true);
     let mut options = Options::default();
     options.create_if_missing(true);
@@ -86,6 +92,11 @@ fn options() -> Options {
     options.set_max_log_file_size(4 << 20);
     options.set_max_background_jobs(2);
     options.add_compact_on_deletion_collector_factory(0, 0, DELETIONS_TO_COMPACT);
+    options.set_enable_blob_files(true);
+    options.set_min_blob_size(BLOB_BYTES_MIN);
+    options.set_blob_file_size(BLOB_FILE_BYTES);
+    options.set_blob_compression_type(DBCompressionType::Lz4);
+    options.set_blob_cache(&cache);
     options
 }
 

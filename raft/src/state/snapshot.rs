@@ -278,7 +278,7 @@ impl Blocks {
         let (from, to) = key_range(self.group, self.generation);
         let next = self.next.as_deref().unwrap_or(&to);
         let ranges = [Range::new(&from, next), Range::new(&from, &to)];
-        match self.snapshot.db.get_approximate_sizes(&ranges)[..] {
+        match super::sizes::approximate_bytes(&self.snapshot.db, &ranges)[..] {
             [bytes, total_bytes] => Progress { bytes, total_bytes },
             _ => Progress::default(),
         }

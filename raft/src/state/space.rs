@@ -8,10 +8,24 @@ use crate::platform;
 use crate::platform::rocksdb::ReadOptions;
 
 /// RocksDB compacts about 25 tables of 64 MiB at a time, and deletes them before it continues.
-const COMPACTION_BYTES_MAX: u64 = 2 << 30;
+pub(crate) const COMPACTION_BYTES_MAX: u64 = 2 << 30;
 
 impl StateDb {
-    /// The size of the tables, including deleted rows.
+    pub(super) fn property(&self, name: &str) -> u64 {
+        super::sizes::property(&self.rocks, name)
+    }
+
+    pub(crate) fn table_bytes(&self) -> u64 {
+        self.property("rocksdb.live-sst-files-size")
+    }
+
+    /// The Unix time at which the oldest snapshot that is still in use was taken.
+    pub(crate) fn oldest_snapshot_ms(&self) -> Option<u64> {
+        let seconds = self.property("rocksdb.oldest-snapshot-time");
+        (seconds > 0).then_some(seconds * 1_000)
+    }
+
+    /// The size of the tables and blob files, including deleted rows.
     pub(crate) fn data_bytes(&self) -> u64 {
         platform::data_bytes(self.rocks.path())
     }
@@ -23,7 +37,7 @@ impl StateDb {
 
     /// The most space that a compaction needs for its new tables. It reads rows only to get below `room_bytes`.
     pub(crate) fn compaction_bytes(&self, room_bytes: u64) -> Result<u64, StorageFault> {
-        let estimate = self.data_bytes().min(COMPACTION_BYTES_MAX);
+        let estimate = self.table_bytes().min(COMPACTION_BYTES_MAX);
         if estimate <= room_bytes {
             return Ok(estimate);
         }
@@ -62,6 +76,11 @@ impl StateDb {
                 "a backup is reading its files",
             ));
         }
+        self.merge_changes()
+    }
+
+    /// Merges all changes into the oldest tables, as RocksDB does with old ones. Checkpoints do not wait for it.
+    pub(crate) fn merge_changes(&self) -> Result<(), StorageFault> {
         self.flush()?;
         self.rocks.compact_range(None::<&[u8]>, None::<&[u8]>);
         Ok(())

@@ -112,6 +112,10 @@ async fn the_state_has_filters_by_kind_of_row_and_no_write_ahead_log() {
             ("memtable_prefix_bloom_size_ratio", "0.005000"),
             ("bytes_per_sync", "1048576"),
             ("max_open_files", "512"),
+            ("enable_blob_files", "true"),
+            ("min_blob_size", "32768"),
+            ("blob_compression_type", "kLZ4Compression"),
+            ("enable_blob_garbage_collection", "false"),
         ],
     );
 

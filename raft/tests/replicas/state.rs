@@ -1,5 +1,7 @@
 //! Tests of one group's state: rows match the log after a crash, snapshots are consistent, installs are atomic.
 
+mod large_rows;
+
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;

@@ -108,7 +108,7 @@ fn copies(runs: Runs) -> Vec<Copies> {
     all.filter(|copies| !copies.numbers.is_empty()).collect()
 }
 
-/// Copies the data of a node. Tables never change, so that both nodes can have the same files.
+/// Copies the data of a node. Tables and blob files never change, so that both nodes can have the same files.
 fn copy_data(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
@@ -116,7 +116,10 @@ fn copy_data(from: &Path, to: &Path) -> io::Result<()> {
         let (from, to) = (entry.path(), to.join(entry.file_name()));
         if entry.file_type()?.is_dir() {
             copy_data(&from, &to)?;
-        } else if from.extension().is_some_and(|ending| ending == "sst") {
+        } else if from
+            .extension()
+            .is_some_and(|ending| ending == "sst" || ending == "blob")
+        {
             fs::hard_link(from, to)?;
         } else {
             fs::copy(from, to)?;

@@ -137,12 +137,25 @@ impl RocksLog {
 
     /// When purged entries were last erased from all files.
     pub(crate) fn erased_at_ms(&self) -> Option<u64> {
-        let stored = owner::read_count(&self.db, records::ERASED, "the time of an erasure");
+        self.time_of_erasure(records::ERASED)
+    }
+
+    /// The rows that were deleted before this time are in no blob file of the state.
+    pub(crate) fn blobs_erased_at_ms(&self) -> Option<u64> {
+        self.time_of_erasure(records::BLOBS_ERASED)
+    }
+
+    fn time_of_erasure(&self, key: &[u8]) -> Option<u64> {
+        let stored = owner::read_count(&self.db, key, "the time of an erasure");
         stored.ok().filter(|at_ms| *at_ms > 0)
     }
 
     pub(crate) fn store_erased_at(&self, at_ms: u64) -> Result<(), StorageFault> {
         self.store(records::ERASED, &records::encode_count(at_ms))
+    }
+
+    pub(crate) fn store_blobs_erased_at(&self, at_ms: u64) -> Result<(), StorageFault> {
+        self.store(records::BLOBS_ERASED, &records::encode_count(at_ms))
     }
 
     /// Passes the record on to the file, because an idle node may be killed before its next sync.

@@ -1,5 +1,7 @@
 //! Tests of the bounds of the log by size and age, and of the files that deleted data leaves.
 
+mod large_rows;
+
 use std::{fs, time::Duration};
 
 use holdfast_raft::{DiskUsage, GroupId, HeldLog, LogRetention, Profile};
@@ -44,11 +46,15 @@ struct Row {
 }
 
 async fn store(cluster: &Cluster, group: u32, bytes: u64) -> Row {
+    store_as(cluster, group, new_id(), bytes).await
+}
+
+async fn store_as(cluster: &Cluster, group: u32, id: u64, bytes: u64) -> Row {
     // Compression looks back for only 64 KiB.
     let uuids = (0..bytes.min(128 << 10) / 16).map(|_| Uuid::new_v4());
     let random: Vec<u8> = uuids.flat_map(Uuid::into_bytes).collect();
     let value = random.repeat(usize::try_from(bytes).unwrap() / random.len());
-    let (id, marker) = (new_id(), value[100..116].to_vec());
+    let marker = value[100..116].to_vec();
     let position = cluster.propose(group, &Command::Store { id, value }).await;
     let index = position.index;
     Row { id, index, marker }
@@ -118,7 +124,10 @@ async fn an_idle_node_shrinks_the_log_of_an_earlier_process_although_partitions_
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_nearly_full_disk_gets_back_the_space_of_the_log_and_after_a_backup_that_of_deleted_rows()
 {
-    let cluster = form_single_node(1, keeping(100 * MIB)).await;
+    // On a slow machine, regular checks would flush between the rows, and so change which files get merged.
+    let mut options = keeping(100 * MIB);
+    options.log_retention.every = Duration::from_hours(1);
+    let mut cluster = form_single_node(1, options).await;
     let node = cluster.node(1);
     let rows = store_mebibytes(&cluster, 10).await;
     node.replica(1).snapshot(TIMEOUT).await;
@@ -127,6 +136,8 @@ async fn a_nearly_full_disk_gets_back_the_space_of_the_log_and_after_a_backup_th
         store(&cluster, 1, 200).await; // RocksDB itself compacts a table that has only deletions
     }
     node.replica(1).snapshot(TIMEOUT).await;
+    restart(&mut cluster, |retention| retention.every = EVERY).await;
+    let node = cluster.node(1);
     assert!(bytes_in(node, "log").min(bytes_in(node, "state")) > 9 * MIB);
 
     let checkpoint = node.groups().checkpoint().await.unwrap();
@@ -151,7 +162,7 @@ async fn deleted_rows_leave_all_files_of_an_idle_node() {
     restart(&mut cluster, |_| {}).await;
     assert_eq!(
         places_of(cluster.node(1), &large),
-        ["log.blob", "state.sst"]
+        ["log.blob", "state.blob"]
     );
     assert_eq!(places_of(cluster.node(1), &small), ["log.sst", "state.sst"]);
 
