@@ -32,6 +32,7 @@ pub mod levels;
 pub mod limit_families;
 mod losses;
 pub mod memory_indexes;
+pub mod packed_work;
 mod pending_rows;
 pub mod recovery;
 pub mod repeated_payload;
@@ -40,6 +41,8 @@ pub mod rows;
 pub mod schedules;
 pub mod serial_queue;
 pub mod steps;
+#[cfg(test)]
+mod test_dice;
 pub mod time;
 pub mod trouble;
 pub mod values;

@@ -281,7 +281,7 @@ impl MemoryIndexes {
         }
         for (work, ready) in after {
             if find_ready(&before, &work) != Some(&ready) {
-                let ready = self.ready.insert(work.clone(), ready);
+                let ready = self.ready.insert(&work, ready);
                 effects.push(Effect::Ready(work, ready));
             }
         }

@@ -14,6 +14,7 @@ use crate::{
     entry::Work,
     ids::{Fence, Name, OperationNo, RunId, SessionId},
     memory_indexes::MemoryIndexes,
+    packed_work::ReadyMap,
     time::Timestamp,
     values::{
         capacity::Capacity,
@@ -38,7 +39,7 @@ pub(super) const AT_ONCE: Timestamp = Timestamp(0);
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct LeaderView {
-    pub(super) ready: BTreeMap<Work, ReadyWork>,
+    pub(super) ready: ReadyMap,
     pub(super) sessions: BTreeMap<SessionId, Abilities>,
     /// The sessions that can take work with these needs.
     pub(super) servers: BTreeMap<Needs, BTreeSet<SessionId>>,
@@ -109,9 +110,10 @@ impl LeaderView {
                 view.set_capacity(session.id, capacity);
             }
         }
-        for (work, ready) in indexes.ready.work() {
-            view.add_ready(work.clone(), ready.clone());
+        for (work, ready) in indexes.ready.work().iter() {
+            view.queue_ready(&work, ready);
         }
+        view.ready = indexes.ready.work().clone();
         view.deadlines = indexes.deadlines.times().collect();
         view.limits = LimitWatch::new(indexes.limit_queues.keys().cloned());
         view.schedules = ScheduleWatch::new(schedules);
@@ -159,10 +161,7 @@ impl LeaderView {
 
     pub(super) fn apply_effect(&mut self, effect: Effect, mono: u64) {
         match effect {
-            Effect::Ready(work, ready) => {
-                self.remove_ready(&work);
-                self.add_ready(work, ready);
-            }
+            Effect::Ready(work, ready) => self.add_ready(work, ready),
             Effect::NotReady(work) => self.remove_ready(&work),
             Effect::LeaseBegan {
                 work,
@@ -266,7 +265,7 @@ impl LeaderView {
         let between = |work: fn(RunId, OperationNo) -> Work| {
             let first = work(id.clone(), OperationNo(0));
             let last = work(id.clone(), OperationNo(u32::MAX));
-            self.ready.range(first..=last).map(|(work, _)| work.clone())
+            self.ready.keys_between(first, last)
         };
         let run = Work::Run(id.clone());
         let run = self.ready.contains_key(&run).then_some(run);
@@ -276,21 +275,33 @@ impl LeaderView {
             .collect()
     }
 
+    /// Replaces what was known of this work.
     fn add_ready(&mut self, work: Work, ready: ReadyWork) {
-        if !self.transient.reserved.contains(&work) {
-            self.transient.add_waiting(work.clone(), &ready);
+        if let Some(replaced) = self.ready.insert(&work, ready.clone()) {
+            self.dequeue_ready(&work, &replaced);
+        }
+        self.queue_ready(&work, &ready);
+    }
+
+    fn queue_ready(&mut self, work: &Work, ready: &ReadyWork) {
+        if !self.transient.reserved.contains(work) {
+            self.transient.add_waiting(work.clone(), ready);
         }
         if let Needs::Session(driver) = ready.class.needs {
-            self.change_load(driver, |load| load.add_waiting_step(&work));
+            self.change_load(driver, |load| load.add_waiting_step(work));
         }
-        self.ready.insert(work, ready);
     }
 
     fn remove_ready(&mut self, work: &Work) {
-        let Some(ready) = self.ready.remove(work) else {
-            return;
-        };
-        self.transient.waiting.remove(work, &ready);
+        if let Some(ready) = self.ready.remove(work) {
+            self.dequeue_ready(work, &ready);
+        }
+    }
+
+    fn dequeue_ready(&mut self, work: &Work, ready: &ReadyWork) {
+        if !self.transient.reserved.contains(work) {
+            self.transient.waiting.remove(work, ready);
+        }
         if let Needs::Session(driver) = ready.class.needs {
             self.change_load(driver, |load| load.remove_waiting_step(work));
         }
@@ -359,7 +370,8 @@ impl LeaderView {
             load.add_lease(&work);
             let Work::Run(run) = work else { continue };
             for step in self.ready_work_of(&run) {
-                if self.ready[&step].class.needs == Needs::Session(session) {
+                let ready = self.ready.get(&step);
+                if ready.is_some_and(|ready| ready.class.needs == Needs::Session(session)) {
                     load.add_waiting_step(&step);
                 }
             }

@@ -28,7 +28,10 @@ use crate::{
     entry::{GrantLease, Work},
     ids::{Name, Priority, Protocol, RunId, SessionId, Version},
     time::Timestamp,
-    values::{ready_work::WorkClass, run::Run},
+    values::{
+        ready_work::{ReadyWork, WorkClass},
+        run::Run,
+    },
 };
 
 /// How long exclusive work lets other work go first. Under a steady load, it would otherwise never find an idle session.
@@ -79,6 +82,10 @@ impl LeaderView {
                 transient.waiting.end_turn(&class, &abilities.serves);
             }
             let credit = sessions.use_credit(session, credit_kind(&class.needs));
+            let since = head.since;
+            transient
+                .waiting
+                .remove(&head.work, &ReadyWork { since, class });
             grants.push((self.reserve(head.work, session), credit));
         }
         grants
@@ -131,12 +138,10 @@ impl LeaderView {
         queues.filter(may_take).map(Queue::len).sum()
     }
 
+    /// The work must not be in a queue.
     fn reserve(&mut self, work: Work, session: SessionId) -> GrantLease {
         let free_slots = self.slots_of(session);
         self.transient.health.note_grant(session);
-        if let Some(ready) = self.ready.get(&work) {
-            self.transient.waiting.remove(&work, ready);
-        }
         self.transient.reserved.add(work.clone(), session);
         self.match_if_free(session);
         GrantLease {

@@ -6,10 +6,16 @@
 //! Turns are numbers, and the smallest one is next. A tenant that is served gets the largest one in all queues of that
 //! worker. Its other lanes keep their turns, because it has taken nothing from the tenants there.
 
+mod by_age;
+#[cfg(test)]
+mod tests;
+
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
 };
+
+use litemap::LiteMap;
 
 use crate::{
     effect::Needs,
@@ -18,6 +24,7 @@ use crate::{
     time::Timestamp,
     values::ready_work::{ReadyWork, Stage, WorkClass},
 };
+use by_age::WorkByAge;
 
 #[derive(Debug, Default)]
 pub(super) struct WaitingWork {
@@ -69,7 +76,7 @@ pub(super) struct Head {
     pub(super) priority: Reverse<Priority>,
     turn: u64,
     stage: Stage,
-    since: Timestamp,
+    pub(super) since: Timestamp,
     pub(super) work: Work,
 }
 
@@ -82,15 +89,16 @@ pub(super) struct Queue {
     len: usize,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Lane {
     turn: u64,
-    stages: BTreeMap<Stage, BTreeSet<(Timestamp, Work)>>,
+    /// Few lanes have all stages, and there can be a lane for each run, so this is a list and not a tree.
+    stages: LiteMap<Stage, WorkByAge>,
 }
 
 impl Lane {
     fn head(&self, priority: Priority) -> Option<Head> {
-        let (stage, waiting) = self.stages.first_key_value()?;
+        let (stage, waiting) = self.stages.first()?;
         let (since, work) = waiting.first()?.clone();
         Some(Head {
             priority: Reverse(priority),
@@ -102,11 +110,11 @@ impl Lane {
     }
 
     fn len(&self) -> usize {
-        self.stages.values().map(BTreeSet::len).sum()
+        self.stages.values().map(WorkByAge::len).sum()
     }
 
     fn oldest(&self) -> Option<Timestamp> {
-        let firsts = self.stages.values().filter_map(BTreeSet::first);
+        let firsts = self.stages.values().filter_map(WorkByAge::first);
         firsts.map(|(since, _)| *since).min()
     }
 }
@@ -200,11 +208,11 @@ impl WaitingWork {
         let key = LaneKey::of(class);
         queue.lanes.entry(key.clone()).or_insert_with(|| Lane {
             turn: self.turns.open_lane(&key),
-            ..Lane::default()
+            stages: LiteMap::with_capacity(1),
         });
         queue.change_lane(&key, |lane| {
             let waiting = lane.stages.entry(class.stage).or_default();
-            waiting.insert((ready.since, work));
+            waiting.insert(ready.since, work);
         });
     }
 
@@ -220,7 +228,7 @@ impl WaitingWork {
         };
         let is_lane_empty = queue.change_lane(&lane_key, |lane| {
             if let Some(waiting) = lane.stages.get_mut(&class.stage) {
-                waiting.remove(&(ready.since, work.clone()));
+                waiting.remove(ready.since, work);
             }
         });
         if is_lane_empty {
@@ -243,7 +251,9 @@ impl WaitingWork {
             .iter_mut()
             .filter(|(needs, _)| serves.contains(needs));
         for queue in served.flat_map(|(_, queues)| queues.values_mut()) {
-            queue.change_lane(&key, |lane| lane.turn = next);
+            if queue.lanes.get(&key).is_some_and(|lane| lane.turn != next) {
+                queue.change_lane(&key, |lane| lane.turn = next);
+            }
         }
     }
 

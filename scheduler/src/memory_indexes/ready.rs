@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use crate::{
     effect::Needs,
     entry::Work,
+    packed_work::ReadyMap,
     values::ready_work::{ReadyWork, WorkClass},
 };
 
@@ -13,12 +14,12 @@ pub type ClassCounts = BTreeMap<Arc<WorkClass>, u32>;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ReadyIndex {
-    work: BTreeMap<Work, ReadyWork>,
+    work: ReadyMap,
     classes: BTreeMap<Needs, ClassCounts>,
 }
 
 impl ReadyIndex {
-    pub fn work(&self) -> &BTreeMap<Work, ReadyWork> {
+    pub fn work(&self) -> &ReadyMap {
         &self.work
     }
 
@@ -27,26 +28,30 @@ impl ReadyIndex {
     }
 
     /// Returns the work as it is stored, with the one copy of its class.
-    pub(super) fn insert(&mut self, work: Work, mut ready: ReadyWork) -> ReadyWork {
-        self.remove(&work);
+    pub(super) fn insert(&mut self, work: &Work, mut ready: ReadyWork) -> ReadyWork {
         let counts = self.classes.entry(ready.class.needs.clone()).or_default();
         let count = counts.entry(ready.class);
         ready.class = Arc::clone(count.key());
         *count.or_default() += 1;
-        self.work.insert(work, ready.clone());
+        if let Some(replaced) = self.work.insert(work, ready.clone()) {
+            self.count_out(&replaced.class);
+        }
         ready
     }
 
     pub(super) fn remove(&mut self, work: &Work) {
-        let Some(ReadyWork { class, .. }) = self.work.remove(work) else {
-            return;
-        };
+        if let Some(removed) = self.work.remove(work) {
+            self.count_out(&removed.class);
+        }
+    }
+
+    fn count_out(&mut self, class: &WorkClass) {
         let Some(counts) = self.classes.get_mut(&class.needs) else {
             return;
         };
-        match counts.get_mut(&class) {
+        match counts.get_mut(class) {
             Some(count) if *count > 1 => *count -= 1,
-            Some(_) | None => drop(counts.remove(&class)),
+            Some(_) | None => drop(counts.remove(class)),
         }
         if counts.is_empty() {
             self.classes.remove(&class.needs);

@@ -167,7 +167,8 @@ impl Generator {
                 waiters,
             }))?;
         }
-        for (work, ready) in self.group().indexes().ready.work().clone() {
+        let all_ready = self.group().indexes().ready.work().clone();
+        for (work, ready) in all_ready.iter() {
             let session = match &ready.class.needs {
                 Needs::Session(session) => *session,
                 Needs::Step { queue, .. } => sessions[queue],

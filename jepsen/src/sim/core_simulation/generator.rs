@@ -540,7 +540,7 @@ impl Generator {
     fn grant(&mut self) -> Option<LeaderCommand> {
         let ready = self.history.group.indexes().ready.work();
         let (work, ready) = ready.iter().nth(self.dice.index(ready.len()))?;
-        let (work, needs) = (work.clone(), ready.class.needs.clone());
+        let needs = ready.class.needs.clone();
         let session = match needs {
             Needs::Session(session) => session,
             Needs::Workflow(..) | Needs::Step { .. } => self.random_session(),

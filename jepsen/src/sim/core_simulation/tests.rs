@@ -49,7 +49,7 @@ fn a_leader_learns_all_ready_work_and_all_leases_from_effects_alone() {
         let indexes = history.group.indexes();
         let expected = indexes.ready.work().iter();
         let expected: BTreeMap<_, _> = expected
-            .map(|(work, ready)| (work.clone(), ready.class.needs.clone()))
+            .map(|(work, ready)| (work, ready.class.needs.clone()))
             .collect();
         assert_eq!(ready, expected, "SEED={seed}");
         let expected = indexes.leases.values().flat_map(BTreeMap::values);

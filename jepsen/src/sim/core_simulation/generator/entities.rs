@@ -117,7 +117,7 @@ impl Generator {
     /// A request needs many commands in the right order, which the random entries alone seldom have.
     fn work(&mut self) -> Result<(), Violation> {
         let ready = self.group().indexes().ready.work();
-        let ready: Vec<Work> = ready.keys().cloned().collect();
+        let ready: Vec<Work> = ready.keys().collect();
         if let Some(work) = self.dice.choose(&ready) {
             self.grant_if_ready(work.clone())?;
         }

@@ -107,10 +107,7 @@ impl Generator {
 
     fn grant_to_newest_worker(&mut self) -> Option<Command> {
         let ready = self.group().indexes().ready.work().keys();
-        let runs: Vec<Work> = ready
-            .filter(|work| matches!(work, Work::Run(_)))
-            .cloned()
-            .collect();
+        let runs: Vec<Work> = ready.filter(|work| matches!(work, Work::Run(_))).collect();
         Some(Command::Leader(LeaderCommand::GrantLease(GrantLease {
             work: self.dice.choose(&runs)?.clone(),
             session: sessions(self.group()).last()?.0,

@@ -75,7 +75,7 @@ impl Node {
         for session in sessions(rows) {
             let waiting = indexes.ready.work().iter().find(|(work, ready)| {
                 self.may_give(&session, &ready.class)
-                    && self.proposed_grants().all(|grant| grant.work != **work)
+                    && self.proposed_grants().all(|grant| grant.work != *work)
             });
             let Some((work, _)) = waiting else { continue };
             let used = self.used_places(session.id, indexes);
@@ -119,7 +119,8 @@ impl Node {
             .partition(|work| matches!(work, Work::Run(_)));
         let ready = indexes.ready.work().iter();
         let local = ready.filter(|(_, ready)| ready.class.needs == Needs::Session(session));
-        let steps = local.map(|(work, _)| work).chain(attempts.iter().copied());
+        let local: Vec<Work> = local.map(|(work, _)| work).collect();
+        let steps = local.iter().chain(attempts.iter().copied());
         let with_steps: BTreeSet<&RunId> = steps.map(Work::run).collect();
         let idle = drives
             .iter()
