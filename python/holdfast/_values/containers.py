@@ -13,6 +13,8 @@ from .scalars import Choice, Parsed, Primitive
 
 # From this size on, it pays to check first whether JSON needs any conversion.
 _MANY = 32
+# From this size on, it pays to convert the items of a list together.
+_SEVERAL = 4
 
 
 def write_items(items: Iterable[Any], converters: Iterable[Converter], writing: Writing) -> list[Any]:
@@ -54,6 +56,8 @@ class Items(Converter):
             writing.needs_check = True
         elif type(value) is deque and value.maxlen is not None:
             writing.needs_check = True
+        elif type(value) is list and len(value) >= _SEVERAL and (written := self._item.write_all(value)):
+            return written
         plain = write_items(value, repeat(self._item), writing)
         return sorted(plain, key=dumps) if isinstance(value, set | frozenset) else plain
 
@@ -62,7 +66,8 @@ class Items(Converter):
             raise of_other_kind(plain, f"of type {self.cls.__name__}")
         if len(plain) >= _MANY and self.reads_unchanged([plain], reading):
             return plain
-        items = read_items(plain, repeat(self._item), reading)
+        together = self._item.read_all(plain) if len(plain) >= _SEVERAL else None
+        items = together or read_items(plain, repeat(self._item), reading)
         try:
             return items if self.cls is list else self.cls(items)
         except TypeError as cause:  # a set of lists

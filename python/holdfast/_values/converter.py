@@ -84,6 +84,14 @@ class Converter:
         """True only if `read` would return each of these as it is. It checks many at once, without a call for each."""
         return False
 
+    def write_all(self, values: list[Any]) -> list[Any] | None:
+        """Writes many values at once, without a call for each. Returns None if one of them needs `write`."""
+        return None
+
+    def read_all(self, plains: list[Any]) -> list[Any] | None:
+        """Reads many values at once, without a call for each. Returns None if one of them needs `read`."""
+        return None
+
     @property
     def name(self) -> str:
         """The type as a program writes it."""

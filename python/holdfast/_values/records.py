@@ -3,6 +3,9 @@
 import dataclasses
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
+from functools import cached_property
+from math import isfinite
+from operator import attrgetter, itemgetter
 from typing import Any
 
 from .._inputs import Found, Inputs
@@ -13,7 +16,7 @@ from .converter import Converter, Reading, Shape
 from .errors import REFUSALS, BadValue, of_other_kind, refused_by
 from .hints import has_own_method
 from .plain import Writing, to_plain
-from .scalars import Custom
+from .scalars import Custom, Primitive
 
 
 class Record(Converter):
@@ -154,6 +157,37 @@ class Dataclass(Record):
                 object.__setattr__(value, name, field)  # the class may be frozen
         return value
 
+    @cached_property
+    def _is_flat(self) -> bool:
+        """Whether its values may consist only of strings, numbers and the like, as the rows of a table do."""
+        has_simple_fields = all(field.unchanged or isinstance(field, Primitive) for field in self.fields.values())
+        return self._is_safe and has_simple_fields and not self.assigned.fields
+
+    def write_all(self, values: list[Any]) -> list[Any] | None:
+        if not self._is_flat or set(map(type, values)) != {self.cls}:
+            return None
+        if hasattr(values[0], "__dict__") and max(map(len, map(vars, values))) > len(self.fields):
+            return None
+        rows: list[dict[str, Any]] = [{} for _ in values]
+        for name, converter in self.fields.items():
+            column = list(map(attrgetter(name), values))
+            if not _are_plain(column, converter):
+                return None
+            for row, field in zip(rows, column, strict=True):
+                row[name] = field
+        return rows
+
+    def read_all(self, plains: list[Any]) -> list[Any] | None:
+        if not self._is_flat or set(map(type, plains)) != {dict} or set(map(len, plains)) != {len(self.fields)}:
+            return None
+        try:
+            for name, converter in self.fields.items():
+                if not _are_plain(list(map(itemgetter(name), plains)), converter):
+                    return None
+            return [self.cls(**plain) for plain in plains]
+        except REFUSALS:
+            return None  # `read` uses a default, or says what is wrong
+
     def parts(self) -> Iterable[Converter]:
         return [*self.fields.values(), *self.assigned.fields.values()]
 
@@ -161,6 +195,14 @@ class Dataclass(Record):
         for field in dataclasses.fields(self.cls):
             if field.init and field.default_factory is not dataclasses.MISSING:
                 yield f"{self.cls.__name__}.{field.name}", field.default_factory
+
+
+def _are_plain(values: list[Any], converter: Converter) -> bool:
+    """True only if the converter writes and reads each of these as it is."""
+    classes = set(map(type, values))
+    if classes == {float} and converter.cls is float:
+        return all(map(isfinite, values))
+    return classes <= converter.unchanged
 
 
 def _only_stores_its_fields(cls: type[Any]) -> bool:
