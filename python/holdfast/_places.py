@@ -43,9 +43,12 @@ def _innermost(frames: Iterable[tuple[FrameType, int]]) -> str:
 def place_of(frame: FrameType | None = None) -> str:
     """Where a thread is. By default, it is this one."""
     first = frame = frame or sys._getframe(1)
-    while frame and _rank(frame.f_code.co_filename):
+    while frame:
+        file = frame.f_code.co_filename  # each read of `f_code` calls the audit hook
+        if not _rank(file):
+            return f"{file}:{frame.f_lineno}"
         frame = frame.f_back
-    return f"{frame.f_code.co_filename}:{frame.f_lineno}" if frame else _innermost(traceback.walk_stack(first))
+    return _innermost(traceback.walk_stack(first))
 
 
 def place_of_coroutine(coroutine: object) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import re
 import secrets
+import sys
 import uuid
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
@@ -994,17 +995,18 @@ class Cx:
     def _await(
         self, action: wire.Action, what: str, output: Converter | None = None, closure: Step[Any, Any] | None = None
     ) -> Op[Any]:
-        at = place_of()
+        at = place_of(sys._getframe(1).f_back)  # the caller is a method of this class
+        key = id(action)
         unstarted = self._function.oversights.unstarted
 
         async def operation() -> Any:
-            unstarted.pop(id(action), None)
+            unstarted.pop(key, None)
             started: Operation[Any] = Operation(self._function, action, at, what, output)
             if closure:
                 self._function.closures[started._op] = closure, copy_context()
             return await started
 
-        coroutine = unstarted[id(action)] = operation()
+        coroutine = unstarted[key] = operation()
         coroutine.__qualname__ = f"{what} at {at}"  # Python names it if nothing awaits it
         return coroutine
 

@@ -93,10 +93,10 @@ def run_as(function: Function, call: Callable[[*Ts], T], *arguments: *Ts, is_rep
     """Makes a call that executes the function. `is_replayed` says that a worker has executed this part of it before."""
     is_watched = function.findings == "refuse" or (function.findings == "warn" and not is_replayed)
     earlier_profiler = sys.getprofile()
-    earlier_hooks = sys.get_asyncgen_hooks()
+    earlier_finalizer = sys.get_asyncgen_hooks().finalizer
     this_thread.function = function
     asyncio._set_running_loop(function)
-    sys.set_asyncgen_hooks(earlier_hooks.firstiter, function.close_generator)
+    sys.set_asyncgen_hooks(finalizer=function.close_generator)
     if is_watched:
         _set_profiler(_on_call)
     try:
@@ -104,7 +104,7 @@ def run_as(function: Function, call: Callable[[*Ts], T], *arguments: *Ts, is_rep
     finally:
         if is_watched:
             _set_profiler(earlier_profiler)
-        sys.set_asyncgen_hooks(earlier_hooks.firstiter, earlier_hooks.finalizer)
+        sys.set_asyncgen_hooks(finalizer=earlier_finalizer)
         asyncio._set_running_loop(None)
         this_thread.function = None
 
