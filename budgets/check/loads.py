@@ -1,14 +1,13 @@
 """Plays a load of budgets/src/loads.rs with the Python SDK: `loads cluster|scripted LOAD SIZE`."""
 
 import json
-import math
 import os
 import sys
 import threading
 from dataclasses import dataclass
 
 import holdfast as hf
-from holdfast._worker import turn_queue
+from holdfast._worker import turn_queue, watchdog
 from holdfast.testing import Cluster
 
 from .scripted_host import WARM_UP
@@ -98,8 +97,8 @@ def in_test_cluster(load: str, size: int) -> None:
 
 def with_scripted_host(load: str, size: int) -> None:
     """The client sends the events, and the host makes up all other loads."""
-    # Under Cachegrind, each turn is so slow that its thread would depend on chance.
-    turn_queue.SLOW_TURN_S = turn_queue.NEW_READER_AFTER_S = math.inf
+    # Otherwise the counts would depend on how slow Cachegrind is on this machine.
+    turn_queue.SLOW_TURN_S = watchdog.CHECK_EVERY_S = 3600
     with hf.Client() as client:
         play(client, "event", WARM_UP + (size if load == "event" else 0))
         hf.serve(steps, Counter, echo, queue="test", client=client)
