@@ -26,6 +26,7 @@ pub(crate) mod steps;
 mod testing;
 pub(crate) mod usage;
 pub(crate) mod values;
+mod watchdog;
 mod worker;
 
 use std::{
@@ -44,6 +45,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, value::RawValue};
 use tokio::{
+    io::AsyncRead,
     runtime::{Builder, Handle, LocalRuntime, Runtime},
     signal::unix::{SignalKind, signal},
 };
@@ -62,13 +64,13 @@ use crate::{
 };
 use error::{Answer, CallError, Kind, answer};
 use messages::HostCall;
-use pipe::Pipe;
+use pipe::{Channel, Pipe};
 use steps::Attempts;
 use values::With;
 
 /// The versions of the protocol that this host speaks.
 const PROTOCOLS: [u32; 2] = [1, 2];
-const FEATURES: [Feature; 2] = [Feature::LookAhead, Feature::ShuttingDown];
+const FEATURES: [Feature; 3] = [Feature::LookAhead, Feature::ShuttingDown, Feature::Watchdog];
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// How often the host checks that its guest exists, and which leases to renew. A fork of the guest may keep the pipe open.
 const CHECK_GUEST_EVERY: Duration = Duration::from_millis(100);
@@ -85,10 +87,17 @@ pub(crate) struct Host {
     open_calls: Mutex<HashMap<u64, CancellationToken>>,
     /// Performs the calls of a guest with a codec, because they block their thread until the codec has answered.
     codec_runtime: OnceLock<Runtime>,
+    pub(crate) blamed: OnceLock<BlamedRun>,
     client: OnceLock<Client>,
     test_cluster: OnceLock<TestCluster>,
     /// Cancelled when the guest asks its worker to shut down.
     leaving: CancellationToken,
+}
+
+/// The run because of which the guest is about to end.
+pub(crate) struct BlamedRun {
+    pub(crate) run: String,
+    pub(crate) message: String,
 }
 
 /// An addition to the protocol that changes the frames of the host. A guest gets only those that it asks for.
@@ -100,6 +109,8 @@ pub(crate) enum Feature {
     LookAhead,
     /// Each attempt learns when its worker begins to shut down.
     ShuttingDown,
+    /// The guest may open a second channel, which gets pings and the calls about leases.
+    Watchdog,
 }
 
 #[derive(Deserialize)]
@@ -121,6 +132,13 @@ enum Call {
     /// A turn of a function takes long, and the guest is watching it.
     Working {
         function: u64,
+    },
+    /// Opens the second channel.
+    Watchdog {},
+    /// The function of a run blocks the guest for good, so all its later turns fail with this message.
+    Blame {
+        run: String,
+        message: String,
     },
     Connect(Connect),
     Serve(worker::Spec),
@@ -194,7 +212,7 @@ pub fn main() -> ExitCode {
         }
         exit(0);
     });
-    let served = runtime.block_on(host.read_calls());
+    let served = runtime.block_on(async { host.read_calls(pipe::stdin()?, Channel::Main).await });
     if let Err(cause) = &served {
         eprintln!("holdfast-host: the guest has sent something that is no frame: {cause}");
     }
@@ -224,21 +242,26 @@ impl Host {
             functions: Functions::default(),
             open_calls: Mutex::default(),
             codec_runtime: OnceLock::new(),
+            blamed: OnceLock::new(),
             client: OnceLock::new(),
             test_cluster: OnceLock::new(),
             leaving: CancellationToken::new(),
         })
     }
 
-    /// Returns when the guest has closed the pipe.
-    async fn read_calls(self: &Arc<Self>) -> io::Result<()> {
+    /// Returns when the guest has closed the channel.
+    async fn read_calls(
+        self: &Arc<Self>,
+        input: impl AsyncRead + Unpin,
+        channel: Channel,
+    ) -> io::Result<()> {
         let on_read_key = |attempt| self.attempts.note_read_key(attempt);
         let on_call = |id, call| {
             let abandoned = self.open_calls.lock().entry(id).or_default().clone();
             self.runtime_of_calls()
-                .spawn(Arc::clone(self).answer(id, call, abandoned));
+                .spawn(Arc::clone(self).answer(channel, id, call, abandoned));
         };
-        self.pipe.read(on_read_key, on_call).await
+        self.pipe.read(input, on_read_key, on_call).await
     }
 
     fn runtime_of_calls(&self) -> Handle {
@@ -270,7 +293,13 @@ impl Host {
         serde_json::from_value(value)
     }
 
-    async fn answer(self: Arc<Self>, id: u64, call: Box<RawValue>, abandoned: CancellationToken) {
+    async fn answer(
+        self: Arc<Self>,
+        channel: Channel,
+        id: u64,
+        call: Box<RawValue>,
+        abandoned: CancellationToken,
+    ) {
         let performed = AssertUnwindSafe(Box::pin(self.perform(&call))).catch_unwind();
         let answer = match abandoned.run_until_cancelled(performed).await {
             Some(Ok(answer)) => answer,
@@ -281,7 +310,7 @@ impl Host {
             )),
         };
         self.open_calls.lock().remove(&id);
-        self.pipe.answer(id, answer);
+        self.pipe.answer(channel, id, answer);
     }
 
     async fn perform(self: &Arc<Self>, call: &RawValue) -> Answer {
@@ -295,6 +324,11 @@ impl Host {
             }
             Call::Working { function } => {
                 self.functions.keep_lease(function);
+                answer(())
+            }
+            Call::Watchdog {} => self.open_watchdog_channel(),
+            Call::Blame { run, message } => {
+                self.blamed.get_or_init(|| BlamedRun { run, message });
                 answer(())
             }
             Call::Connect(settings) if settings.has_codec => {

@@ -1,7 +1,10 @@
-// The timers, clocks and globals of Node itself, which a test may replace with fakes.
+// The timers, clocks, functions and globals of Node itself, which a test may replace with fakes.
 
+import childProcess from "node:child_process";
+import fs from "node:fs";
 import timers from "node:timers";
 import { runInThisContext } from "node:vm";
+import { shared } from "./context.ts";
 
 /** Jest executes tests and their packages in a sandbox with another global object. */
 export const realGlobal: typeof globalThis = runInThisContext("globalThis");
@@ -9,6 +12,16 @@ export const realGlobal: typeof globalThis = runInThisContext("globalThis");
 export const realProcess = realGlobal.process;
 
 export const { setImmediate, setTimeout, clearTimeout, setInterval, clearInterval } = timers;
+
+/** Jest gives an import the mock of a module. A later copy of this package would also get the wrappers of the guard. */
+export const { spawn, writeSync } = shared("realFunctions", findRealFunctions, realGlobal);
+
+function findRealFunctions() {
+  // Older versions of Deno and Bun lack `getBuiltinModule`.
+  const { spawn } = realProcess.getBuiltinModule?.("node:child_process") ?? childProcess;
+  const { writeSync } = realProcess.getBuiltinModule?.("node:fs") ?? fs;
+  return { spawn, writeSync };
+}
 
 const hrtime = realProcess.hrtime.bigint;
 

@@ -113,6 +113,19 @@ describe("a worker", { concurrency: 3 }, () => {
     assert.deepEqual(await (await worker.run("behind")).result(), [1, "quick"]);
   });
 
+  test("keeps the lease of a step that cannot begin while another one blocks", async (t) => {
+    const worker = await WorkerProgram.start(t);
+    assert.deepEqual(await (await worker.run("waiting")).result({ unlessHeld: true }), [1, 1]);
+  });
+
+  test("records a large result although the program blocks right after it", async (t) => {
+    const worker = await WorkerProgram.start(t);
+    const run = await worker.run("large");
+    await until(async () => (await run.journal()).some((row) => row.itemOutcomes || row.outcomes.length > 0));
+    worker.openGate();
+    assert.equal(await run.result(), 900_000);
+  });
+
   test("exits with code 70 if a step outlasts its lease after the host has died", async (t) => {
     const worker = await WorkerProgram.start(t);
     await worker.begin("deaf");
@@ -259,12 +272,17 @@ test("a host that is missing or is another program is named, and so is a refusal
     return join(node.folder, name);
   };
   const hello = JSON.stringify({ call: { hello: { protocols: [1], version: "0.2.0" } } });
+  const lacksChannel = JSON.stringify({ call: { hello: { protocols: [2], version: "0.4.0" } } });
   const hosts: [path: string, problem: RegExp][] = [
     [join(node.folder, "missing"), /cannot be started \(ENOENT\)/],
     [join(script("file", ""), "below"), /cannot be started \(ENOTDIR\)/],
     [script("talks", "echo hello there; exec cat"), /does not answer as holdfast-host does/],
     [script("ends", "exit 3"), /does not answer as holdfast-host does/],
     [script("old", `printf '\\0\\0\\0\\${hello.length.toString(8)}%s' '${hello}'; exec cat`), /has version 0.2.0/],
+    [
+      script("plain", `printf '\\0\\0\\0\\${lacksChannel.length.toString(8)}%s' '${lacksChannel}'; exec cat`),
+      /no channel for a watchdog/,
+    ],
   ];
   for (const [path, problem] of hosts) {
     process.env.HOLDFAST_HOST = path;

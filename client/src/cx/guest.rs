@@ -231,6 +231,10 @@ impl Function {
 
     /// Sends a turn, and returns the answer of the guest.
     async fn ask<T: DeserializeOwned>(&mut self, event: Event, ahead: &[Guess]) -> T {
+        let blamed = self.remote.host.blamed.get();
+        if let Some(blamed) = blamed.filter(|blamed| blamed.run == self.state.run) {
+            break_with(blamed.message.clone());
+        }
         let (state, (answer, answered)) = (Rc::clone(&self.state), mpsc::channel());
         let (turn, pipe) = (self.turn_with(event, ahead), &self.remote.host.pipe);
         let wake_driver = state.wake_driver.clone();

@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, env, fs, path::Path};
 use serde_json::{Value, json};
 use utoipa::ToSchema;
 
-use super::{error, messages, requests, steps};
+use super::{error, messages, requests, steps, watchdog};
 use crate::cx::guest;
 use model::Definitions;
 
@@ -57,6 +57,7 @@ fn protocol() -> Definitions {
     schemas.add::<requests::StoredState>();
     schemas.add::<requests::StreamToken>();
     schemas.add::<requests::ViewChange>();
+    schemas.add::<watchdog::WatchdogChannel>();
     model::read(&schemas)
 }
 

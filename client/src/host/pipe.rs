@@ -9,7 +9,7 @@ use std::{
     io,
     os::fd::AsFd,
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicU64, Ordering},
     },
 };
@@ -32,8 +32,17 @@ pub(super) const BUFFER_BYTES: usize = 64 * 1024;
 
 type OnAnswer = Box<dyn FnOnce(Answer) + Send>;
 
+#[derive(Clone, Copy)]
+pub(super) enum Channel {
+    /// Stdin and stdout.
+    Main,
+    /// The same as `Main`, unless the guest has opened a second channel.
+    Watchdog,
+}
+
 pub(crate) struct Pipe {
     output: Arc<Output>,
+    watchdog_output: OnceLock<Arc<Output>>,
     /// The calls that the guest has not answered, by their ids.
     open_calls: Mutex<HashMap<u64, OnAnswer>>,
     last_id: AtomicU64,
@@ -60,14 +69,24 @@ impl Pipe {
     pub(super) fn open() -> io::Result<Arc<Self>> {
         Ok(Arc::new(Self {
             output: Output::start(io::stdout().as_fd().try_clone_to_owned()?)?,
+            watchdog_output: OnceLock::new(),
             open_calls: Mutex::default(),
             last_id: AtomicU64::new(0),
         }))
     }
 
+    pub(super) fn add_watchdog(&self, socket: &impl AsFd) -> io::Result<()> {
+        let output = Output::start(socket.as_fd().try_clone_to_owned()?)?;
+        let added = self.watchdog_output.set(output);
+        added.map_err(|_| io::Error::other("a guest has only one watchdog"))
+    }
+
     /// Writes the frames so far without the loop, as far as the guest has room for them.
     pub(super) fn flush(&self) {
         self.output.flush();
+        if let Some(output) = self.watchdog_output.get() {
+            output.flush();
+        }
     }
 
     /// A number that no other call or function has.
@@ -82,19 +101,55 @@ impl Pipe {
         call: &impl Serialize,
         on_answer: impl FnOnce(Answer) + Send + 'static,
     ) {
+        self.call_on(Channel::Main, id, call, on_answer);
+    }
+
+    /// The guest may answer on either channel, and its first answer counts.
+    pub(super) fn call_on(
+        &self,
+        channel: Channel,
+        id: u64,
+        call: &impl Serialize,
+        on_answer: impl FnOnce(Answer) + Send + 'static,
+    ) {
         self.open_calls.lock().insert(id, Box::new(on_answer));
-        self.send(Some(id), Some(call), None);
+        self.send(channel, Some(id), Some(call), None);
     }
 
     pub(crate) fn notify(&self, call: &impl Serialize) {
-        self.send(None, Some(call), None);
+        self.send(Channel::Main, None, Some(call), None);
     }
 
-    pub(super) fn answer(&self, id: u64, answer: Answer) {
-        self.send(Some(id), None::<()>, Some(answer));
+    pub(super) fn notify_watchdog(&self, call: &impl Serialize) {
+        self.send(Channel::Watchdog, None, Some(call), None);
     }
 
-    fn send(&self, id: Option<u64>, call: Option<impl Serialize>, answer: Option<Answer>) {
+    /// The call keeps its place among the other frames, and also reaches a guest that does not read them.
+    pub(super) fn notify_both(&self, call: &impl Serialize) {
+        self.notify(call);
+        if self.watchdog_output.get().is_some() {
+            self.notify_watchdog(call);
+        }
+    }
+
+    pub(super) fn answer(&self, channel: Channel, id: u64, answer: Answer) {
+        self.send(channel, Some(id), None::<()>, Some(answer));
+    }
+
+    fn output_of(&self, channel: Channel) -> &Output {
+        match channel {
+            Channel::Main => &self.output,
+            Channel::Watchdog => self.watchdog_output.get().unwrap_or(&self.output),
+        }
+    }
+
+    fn send(
+        &self,
+        channel: Channel,
+        id: Option<u64>,
+        call: Option<impl Serialize>,
+        answer: Option<Answer>,
+    ) {
         let (answer, error) = match answer.transpose() {
             Ok(answer) => (answer, None),
             Err(error) => (None, Some(error)),
@@ -107,16 +162,17 @@ impl Pipe {
             read_key: false,
         };
         let json = serde_json::to_vec(&frame).expect("frames are always JSON");
-        self.output.send(&json);
+        self.output_of(channel).send(&json);
     }
 
-    /// Reads stdin to its end, and passes each call of the guest on.
+    /// Reads a channel to its end, and passes each call of the guest on.
     pub(super) async fn read(
         &self,
+        input: impl AsyncRead + Unpin,
         on_read_key: impl Fn(u64),
         on_call: impl Fn(u64, Box<RawValue>),
     ) -> io::Result<()> {
-        let mut input = BufReader::with_capacity(BUFFER_BYTES, stdin()?);
+        let mut input = BufReader::with_capacity(BUFFER_BYTES, input);
         while let Some(json) = read_frame(&mut input).await {
             let frame: Frame<Box<RawValue>> = serde_json::from_slice(&json)?;
             let id = frame.id.ok_or_else(|| io::Error::other("it has no id"))?;
@@ -138,7 +194,7 @@ impl Pipe {
 }
 
 /// Tokio's own stdin would read on another thread.
-fn stdin() -> io::Result<Box<dyn AsyncRead + Unpin>> {
+pub(super) fn stdin() -> io::Result<Box<dyn AsyncRead + Unpin>> {
     let stdin = io::stdin().as_fd().try_clone_to_owned()?;
     rustix::io::ioctl_fionbio(&stdin, true)?;
     // Node.js passes a socket, which is read like a pipe. The system cannot wait for a file, such as /dev/null.

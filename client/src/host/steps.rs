@@ -111,7 +111,7 @@ struct OpenAttempt<'a> {
 impl OpenAttempt<'_> {
     fn stop(&self) {
         let stop = HostCall::Stop { attempt: self.id };
-        self.host.pipe.notify(&stop);
+        self.host.pipe.notify_both(&stop);
     }
 }
 
@@ -203,7 +203,7 @@ impl Host {
         if self.has_feature(Feature::ShuttingDown) {
             cx.wait_for_shutdown().await;
             let notice = HostCall::ShuttingDown { attempt };
-            self.pipe.notify(&notice);
+            self.pipe.notify_both(&notice);
         }
     }
 
@@ -213,7 +213,7 @@ impl Host {
         for (attempt, executing) in &mut *self.attempts.0.lock() {
             if executing.renewed_at + RENEW_EVERY <= now {
                 executing.renewed_at = now;
-                self.pipe.notify(&HostCall::Renew {
+                self.pipe.notify_watchdog(&HostCall::Renew {
                     attempt: *attempt,
                     lease_end_ms: lease_end_ms(&executing.cx),
                 });

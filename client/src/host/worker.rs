@@ -20,6 +20,7 @@ use super::{
     Host,
     error::{Answer, CallError, answer},
     messages::{HostCall, Pong},
+    pipe::Channel,
     steps::Body,
     values::{Ms, With},
 };
@@ -193,7 +194,8 @@ impl Host {
         loop {
             let (pong, mut answered) = oneshot::channel();
             let (ping, on_answer) = (HostCall::Ping {}, move |answer| drop(pong.send(answer)));
-            self.pipe.call(self.pipe.new_id(), &ping, on_answer);
+            self.pipe
+                .call_on(Channel::Watchdog, self.pipe.new_id(), &ping, on_answer);
             let (mut used, mut silent) = (None, Duration::ZERO);
             for waits in 1_u32.. {
                 tokio::time::sleep(PING_EVERY).await;

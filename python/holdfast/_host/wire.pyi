@@ -290,7 +290,7 @@ class Failure(TypedDict):
     # The id of a child run.
     run: str | None
 
-Feature: TypeAlias = Literal["look_ahead", "shutting_down"]
+Feature: TypeAlias = Literal["look_ahead", "shutting_down", "watchdog"]
 
 class Filter(TypedDict):
     attributes: NotRequired[dict[str, Attribute]]
@@ -341,6 +341,10 @@ class GuestCall(TypedDict):
     broken: NotRequired[GuestCallBroken]
     # A turn of a function takes long, and the guest is watching it.
     working: NotRequired[GuestCallWorking]
+    # Opens the second channel.
+    watchdog: NotRequired[Empty]
+    # The function of a run blocks the guest for good, so all its later turns fail with this message.
+    blame: NotRequired[GuestCallBlame]
     connect: NotRequired[Connect]
     serve: NotRequired[WorkerSpec]
     leave: NotRequired[Empty]
@@ -358,6 +362,10 @@ class GuestCallAbandon(TypedDict):
 class GuestCallAttempt(TypedDict):
     attempt: int
     call: AttemptCall
+
+class GuestCallBlame(TypedDict):
+    message: str
+    run: str
 
 class GuestCallBroken(TypedDict):
     function: int
@@ -890,6 +898,12 @@ class WaitRequest(TypedDict):
     timeout_ms: NotRequired[Ms | None]
     # The token that the function has got.
     token: NotRequired[str | None]
+
+class WatchdogChannel(TypedDict):
+    # The path of a Unix socket. An abstract one begins with a zero.
+    address: str
+    # What the watchdog writes before its first frame.
+    secret: str
 
 class WorkerSpec(TypedDict):
     capacity: NotRequired[int | None]

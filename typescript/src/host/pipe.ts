@@ -5,10 +5,10 @@ import { context, refuseInWorkflow } from "../context.ts";
 import { HostError } from "../errors.ts";
 import { withDetails } from "../failures.ts";
 import { report, warnOnce } from "../log.ts";
-import { clearTimeout, setImmediate, setTimeout } from "../real.ts";
-import { HostThread } from "../thread/host-thread.ts";
+import { clearTimeout, setTimeout } from "../real.ts";
+import { WatchdogThread } from "../thread/watchdog-thread.ts";
 import { findHost } from "./find.ts";
-import { HostProcess, type Listener, obstacleOf, type Transport } from "./process.ts";
+import { HostProcess, type Listener, obstacleOf } from "./process.ts";
 import { type Answer, FEATURES, type Frame, type HostCalls, PROTOCOL } from "./protocol.ts";
 import type * as wire from "./wire.ts";
 
@@ -41,11 +41,9 @@ export class Pipe {
   /** The release of the host. */
   version = "";
   /** The thread of a host that executes functions. */
-  readonly thread: HostThread | undefined;
-  readonly #transport: Transport;
+  readonly thread: WatchdogThread | undefined;
+  readonly #process: HostProcess;
   readonly #calls = new Map<number, OpenCall>();
-  /** Frames that `poll` has taken, and that come before all others. */
-  #backlog: Frame[] = [];
   #lastId = 0;
   /** `close` holds the process until the host has ended, even if the last call ends earlier. */
   #isClosing = false;
@@ -56,7 +54,7 @@ export class Pipe {
     const pipe = context.attempts.exit(() => new Pipe(options));
     // With one timer, a program that blocks for this long would kill a host whose greeting waits in the pipe.
     let timer = setTimeout(() => {
-      timer = setTimeout(() => pipe.#transport.kill(), HELLO_WITHIN_MS / 2);
+      timer = setTimeout(() => pipe.#process.kill(), HELLO_WITHIN_MS / 2);
     }, HELLO_WITHIN_MS / 2);
     try {
       await pipe.#greet();
@@ -80,12 +78,21 @@ export class Pipe {
     this.ended = new Promise((resolve) => {
       onEnd = (how) => {
         this.#failCalls(how);
+        this.thread?.endWhenIdle();
         resolve(how);
       };
     });
-    const listener = { onFrames: (frames: Frame[]) => this.#dispatch(frames), onEnd };
-    this.thread = options.hasThread ? new HostThread(program, listener) : undefined;
-    this.#transport = this.thread ?? new HostProcess(program, listener);
+    const onFrames = (frames: Frame[]) => {
+      for (const frame of frames) this.#handle(frame);
+    };
+    const onFailure = (how: string) => this.#process.kill(how);
+    this.thread = options.hasThread ? new WatchdogThread({ onFrames, onFailure }) : undefined;
+    try {
+      this.#process = new HostProcess(program, { onFrames, onEnd });
+    } catch (error) {
+      this.thread?.endWhenIdle();
+      throw new HostError(`the host ${program.path} cannot be started (${error}); ${ADVICE}`);
+    }
   }
 
   async #greet(): Promise<void> {
@@ -103,7 +110,20 @@ export class Pipe {
     }
     this.version = hello.version;
     const features = hello.features?.filter((feature) => FEATURES.includes(feature));
+    if (this.thread && !features?.includes("watchdog")) {
+      const problem = `has version ${hello.version}, which has no channel for a watchdog`;
+      throw new HostError(`the host ${this.path} ${problem}; ${ADVICE}`);
+    }
     await this.call({ hello: { protocol: PROTOCOL, features } });
+    if (this.thread) await this.#connectWatchdog(this.thread);
+  }
+
+  async #connectWatchdog(thread: WatchdogThread): Promise<void> {
+    const channel = await this.call<wire.WatchdogChannel>({ watchdog: {} });
+    this.#process.hold(true);
+    const how = await Promise.race([thread.connect(channel), this.ended]);
+    this.#process.hold(false);
+    if (how) throw new HostError(`the host ${this.path} ${how}`);
   }
 
   /** Calls the host. If `signal` is aborted, the host stops working on the call, and it is rejected with the reason. */
@@ -112,15 +132,15 @@ export class Pipe {
     signal?.throwIfAborted();
     if (!this.isOpen) throw this.#endError(await this.ended);
     const id = ++this.#lastId;
-    this.#transport.send(frameText({ id, call }));
+    this.#send(frameText({ id, call }));
     const abandon = () => {
       this.#take(id)?.reject(signal?.reason);
-      this.#transport.send(frameText({ id: ++this.#lastId, call: { abandon: { id } } }));
+      this.#send(frameText({ id: ++this.#lastId, call: { abandon: { id } } }));
     };
     signal?.addEventListener("abort", abandon);
     try {
       return (await new Promise((resolve, reject) => {
-        if (this.#calls.set(id, { resolve, reject }).size === 1) this.#transport.hold(true);
+        if (this.#calls.set(id, { resolve, reject }).size === 1) this.#process.hold(true);
       })) as T;
     } finally {
       signal?.removeEventListener("abort", abandon);
@@ -129,37 +149,30 @@ export class Pipe {
 
   /** Calls the host without waiting for its answer. Unlike `call`, this is allowed in the turn of a function. */
   notify(call: wire.GuestCall): void {
-    this.#transport.send(frameText({ id: ++this.#lastId, call }));
+    this.#send(frameText({ id: ++this.#lastId, call }));
   }
 
   answer(id: number, answer: Answer): void {
-    this.#transport.send(frameText({ id, ...answer }), id);
-  }
-
-  /** Lets an attempt that blocks the event loop learn of its lease. All other frames keep their order, and wait. */
-  poll(): void {
-    const frames = this.#transport.poll();
-    for (const frame of frames) {
-      if (frame.call?.renew || frame.call?.stop || frame.call?.shutting_down) this.#handle(frame);
-    }
-    // They are handled again, because the attempt that they concern may be among those that wait.
-    if (frames.length > 0 && this.#backlog.length === 0) context.attempts.exit(setImmediate, () => this.#dispatch([]));
-    this.#backlog = this.#backlog.concat(frames);
+    const json = frameText({ id, ...answer });
+    if (!this.thread) this.#process.sendSoon(json);
+    // The host keeps the answer that it gets first.
+    else if (!this.#process.sendNow(json)) this.thread.sendCopy(json);
   }
 
   /** Ends the host like a killed worker, and returns when it has ended. */
   async close(): Promise<void> {
     if (this.isOpen) {
       this.#isClosing = true;
-      this.#transport.kill();
-      this.#transport.hold(true);
+      this.#process.kill();
+      this.#process.hold(true);
     }
     await this.ended;
   }
 
-  #dispatch(frames: Frame[]): void {
-    const all = this.#backlog.length > 0 ? this.#backlog.splice(0).concat(frames) : frames;
-    for (const frame of all) this.#handle(frame);
+  /** Where functions are executed, the next one may block or end the process. */
+  #send(json: string): void {
+    if (this.thread) this.#process.sendNow(json);
+    else this.#process.sendSoon(json);
   }
 
   #handle({ id = 0, call, answer, error }: Frame): void {
@@ -176,7 +189,7 @@ export class Pipe {
 
   #take(id: number): OpenCall | undefined {
     const open = this.#calls.get(id);
-    if (this.#calls.delete(id) && this.#calls.size === 0 && !this.#isClosing) this.#transport.hold(false);
+    if (this.#calls.delete(id) && this.#calls.size === 0 && !this.#isClosing) this.#process.hold(false);
     return open;
   }
 

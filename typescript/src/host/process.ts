@@ -1,28 +1,15 @@
 // `HostProcess`: the child process `holdfast-host`, and the frames on its stdin and stdout.
 
-import { type ChildProcessByStdio, spawn } from "node:child_process";
+import type { ChildProcessByStdio } from "node:child_process";
 import { accessSync, constants } from "node:fs";
 import type { Socket } from "node:net";
-import { setImmediate, setTimeout } from "../real.ts";
-import { parse } from "../values/parse.ts";
+import { setImmediate, setTimeout, spawn } from "../real.ts";
+import { DirectWriter } from "./direct-writer.ts";
 import type { HostProgram } from "./find.ts";
+import { bytesOf, FrameReader } from "./frames.ts";
 import type { Frame } from "./protocol.ts";
 
-const LENGTH_BYTES = 4;
 const READ_AFTER_EXIT_MS = 100;
-/** A longer first frame is the text of another program. */
-const HELLO_BYTES_MAX = 1000;
-
-/** The way to a host, which is direct or leads through a thread. */
-export interface Transport {
-  /** Sends the JSON of a frame. `answered` is the ID of the call of the host that it answers. */
-  send(json: string, answered?: number): void;
-  /** Returns frames that have arrived while this thread was busy. The listener does not get them. */
-  poll(): Frame[];
-  /** Whether the host keeps this process from ending. */
-  hold(isHeld: boolean): void;
-  kill(): void;
-}
 
 export interface Listener {
   onFrames(frames: Frame[]): void;
@@ -40,55 +27,43 @@ export function obstacleOf({ path }: HostProgram): string | undefined {
   }
 }
 
-export class HostProcess implements Transport {
+export class HostProcess {
   readonly #child: ChildProcessByStdio<Socket, Socket, null>;
   readonly #listener: Listener;
+  readonly #reader = new FrameReader();
+  readonly #writer: DirectWriter;
   #unsent: string[] = [];
-  #unread: Buffer[] = [];
-  #unreadBytes = 0;
-  /** The bytes that complete the next frame, or its length. */
-  #neededBytes = LENGTH_BYTES;
-  #hasGreeted = false;
+  #failure: string | undefined;
   #isHeld = true;
 
   constructor({ path, env }: HostProgram, listener: Listener) {
     this.#listener = listener;
     this.#child = spawn(path, { env, stdio: ["pipe", "pipe", "inherit"] }) as ChildProcessByStdio<Socket, Socket, null>;
-    let failure: string | undefined;
+    this.#writer = new DirectWriter(this.#child.stdin);
     this.#child.on("error", (error: NodeJS.ErrnoException) => {
-      failure = `cannot be started (${error.code})`;
+      this.#failure = `cannot be started (${error.code})`;
     });
-    this.#child.on("close", (code, signal) => listener.onEnd(failure ?? `has ended with ${signal ?? `code ${code}`}`));
+    this.#child.on("close", (code, signal) =>
+      listener.onEnd(this.#failure ?? `has ended with ${signal ?? `code ${code}`}`),
+    );
     // A child of the host may keep the pipe open, and "close" would wait for it.
-    this.#child.on("exit", () => setTimeout(() => this.#child.stdout.destroy(), READ_AFTER_EXIT_MS).unref());
+    this.#child.on("exit", () => setTimeout(() => this.#child.stdout.destroy(), READ_AFTER_EXIT_MS).unref?.());
     // If a write fails, the host has ended, and "close" follows.
     this.#child.stdin.on("error", () => {});
     this.#child.stdout.on("data", (part: Buffer) => this.#read(part));
   }
 
   /** Frames that are sent in the same pass of the event loop share one write. */
-  send(json: string): void {
-    if (this.#unsent.push(json) === 1) setImmediate(() => this.flush());
+  sendSoon(json: string): void {
+    if (this.#unsent.push(json) === 1) setImmediate(() => this.#child.stdin.write(bytesOf(this.#unsent.splice(0))));
   }
 
-  flush(): void {
-    const frames = this.#unsent;
-    if (frames.length === 0) return;
-    this.#unsent = [];
-    const bytes = Buffer.allocUnsafe(frames.reduce((sum, json) => sum + LENGTH_BYTES + Buffer.byteLength(json), 0));
-    let end = 0;
-    for (const json of frames) {
-      const length = bytes.write(json, end + LENGTH_BYTES);
-      bytes.writeUInt32BE(length, end);
-      end += LENGTH_BYTES + length;
-    }
-    this.#child.stdin.write(bytes);
+  /** Returns whether the frame has surely left this process. If not, the event loop sends the rest. */
+  sendNow(json: string): boolean {
+    return this.#writer.write(bytesOf([json]));
   }
 
-  poll(): Frame[] {
-    return [];
-  }
-
+  /** Says whether the host keeps this process from ending. */
   hold(isHeld: boolean): void {
     // In Bun, each `ref` needs an `unref` of its own, and the pipes do not have these methods.
     if (isHeld === this.#isHeld) return;
@@ -96,19 +71,18 @@ export class HostProcess implements Transport {
     for (const handle of [this.#child, this.#child.stdin, this.#child.stdout]) handle[isHeld ? "ref" : "unref"]?.();
   }
 
-  kill(): void {
+  /** The listener gets `failure` in place of the signal. */
+  kill(failure?: string): void {
+    this.#failure ??= failure;
     this.#child.kill("SIGKILL");
     // The server of a folder is a child of the host, and may keep the pipe open.
     this.#child.stdout.destroy();
   }
 
   #read(part: Buffer): void {
-    this.#unread.push(part);
-    this.#unreadBytes += part.length;
-    if (this.#unreadBytes < this.#neededBytes) return;
     let frames: Frame[];
     try {
-      frames = this.#takeFrames(this.#unread.length === 1 ? part : Buffer.concat(this.#unread));
+      frames = this.#reader.read(part);
     } catch {
       // The host is another program. The wait for its greeting ends with it.
       this.kill();
@@ -116,27 +90,4 @@ export class HostProcess implements Transport {
     }
     if (frames.length > 0) this.#listener.onFrames(frames);
   }
-
-  #takeFrames(bytes: Buffer): Frame[] {
-    const frames: Frame[] = [];
-    let begin = 0;
-    for (;;) {
-      const left = bytes.length - begin;
-      this.#neededBytes = LENGTH_BYTES + (left < LENGTH_BYTES ? 0 : bytes.readUInt32BE(begin));
-      if (!this.#hasGreeted && this.#neededBytes > HELLO_BYTES_MAX) throw new Error("this is no greeting");
-      if (left < this.#neededBytes) break;
-      frames.push(frameOf(bytes.toString("utf8", begin + LENGTH_BYTES, begin + this.#neededBytes)));
-      this.#hasGreeted = true;
-      begin += this.#neededBytes;
-    }
-    this.#unreadBytes = bytes.length - begin;
-    this.#unread = this.#unreadBytes > 0 ? [bytes.subarray(begin)] : [];
-    return frames;
-  }
-}
-
-function frameOf(json: string): Frame {
-  const frame: Frame = JSON.parse(json);
-  // The descriptions of runs and schedules embed payloads and attributes, whose numbers must not be rounded.
-  return typeof frame.answer === "object" && frame.answer !== null ? (parse(json).value as Frame) : frame;
 }

@@ -335,7 +335,7 @@ export interface Failure {
   run: string | null;
 }
 
-export type Feature = "look_ahead" | "shutting_down";
+export type Feature = "look_ahead" | "shutting_down" | "watchdog";
 
 export interface Filter {
   attributes?: Record<string, Attribute>;
@@ -390,6 +390,10 @@ export interface GuestCall {
   broken?: GuestCallBroken;
   /** A turn of a function takes long, and the guest is watching it. */
   working?: GuestCallWorking;
+  /** Opens the second channel. */
+  watchdog?: Empty;
+  /** The function of a run blocks the guest for good, so all its later turns fail with this message. */
+  blame?: GuestCallBlame;
   connect?: Connect;
   serve?: WorkerSpec;
   leave?: Empty;
@@ -409,6 +413,11 @@ export interface GuestCallAbandon {
 export interface GuestCallAttempt {
   attempt: number;
   call: AttemptCall;
+}
+
+export interface GuestCallBlame {
+  message: string;
+  run: string;
 }
 
 export interface GuestCallBroken {
@@ -1031,6 +1040,13 @@ export interface WaitRequest {
   timeout_ms?: Ms | null;
   /** The token that the function has got. */
   token?: string | null;
+}
+
+export interface WatchdogChannel {
+  /** The path of a Unix socket. An abstract one begins with a zero. */
+  address: string;
+  /** What the watchdog writes before its first frame. */
+  secret: string;
 }
 
 export interface WorkerSpec {

@@ -59,7 +59,7 @@ async function perform(execution: Execution): Promise<Answer> {
   }
   let output: unknown;
   try {
-    attempt.checkBeforeStart();
+    attempt.check();
     output = await (hook ? callInHook(execution, hook) : call(execution));
   } catch (error) {
     return { error: explain(attempt, error) };

@@ -38,7 +38,7 @@ export class RunningAttempt implements Attempt {
   readonly #call: wire.HostCallStep;
   readonly #definition: AnyStep;
   #hasReadKey = false;
-  #leaseEndMs: number;
+  #leaseEndMs = 0;
   #isStopped = false;
   #isShuttingDown = false;
   #shutdown: Deferred<void> | undefined;
@@ -59,7 +59,7 @@ export class RunningAttempt implements Attempt {
     this.item = call.item ?? undefined;
     this.#pipe = pipe;
     this.#id = id;
-    this.#leaseEndMs = call.lease_end_ms; // the thread has converted it to the clock of `monotonicMs`
+    this.renew(call.lease_end_ms);
   }
 
   /** Only a step with an effect needs its key. */
@@ -90,6 +90,11 @@ export class RunningAttempt implements Attempt {
     return this.#pipe;
   }
 
+  /** The end of the lease by the clock of `monotonicMs`. */
+  get leaseEndMs(): number {
+    return this.#leaseEndMs;
+  }
+
   get hasEnded(): boolean {
     return this.#hasEnded;
   }
@@ -102,11 +107,6 @@ export class RunningAttempt implements Attempt {
     if (this.leaseRemaining() === 0) this.stop();
     if (this.#isStopped) throw new Stopped();
   };
-
-  /** Like `check`, but it looks for newer frames only if the known lease has ended. */
-  checkBeforeStart(): void {
-    if (this.#isStopped || this.#leaseEndMs <= monotonicMs()) this.check();
-  }
 
   readonly sleep = async (duration: Duration): Promise<void> => {
     const end = monotonicMs() + ms(duration);
@@ -126,7 +126,7 @@ export class RunningAttempt implements Attempt {
   };
 
   readonly isShuttingDown = (): boolean => {
-    this.#pipe.poll();
+    this.#pipe.thread?.poll();
     return this.#isShuttingDown;
   };
 
@@ -138,7 +138,7 @@ export class RunningAttempt implements Attempt {
   };
 
   readonly leaseRemaining = (): number => {
-    this.#pipe.poll();
+    this.#pipe.thread?.poll();
     return this.#isStopped ? 0 : Math.max(this.#leaseEndMs - monotonicMs(), 0);
   };
 
@@ -207,8 +207,9 @@ export class RunningAttempt implements Attempt {
     return notEmitted;
   }
 
-  renew(leaseEndMs: number): void {
-    this.#leaseEndMs = leaseEndMs;
+  /** Takes the end of the lease by the clock of the host. */
+  renew(hostMs: number): void {
+    this.#leaseEndMs = this.#pipe.thread?.toLocal(hostMs) ?? hostMs;
   }
 
   announceShutdown(): void {

@@ -1,13 +1,14 @@
-// The thread that owns the host of a worker. It goes on while code of the program blocks the main thread.
+// The thread of the watchdog, which talks to the host while code of the program blocks the main thread.
 
+import { connect, type Socket } from "node:net";
 import { workerData } from "node:worker_threads";
-import { HostProcess } from "../host/process.ts";
+import { bytesOf, FrameReader } from "../host/frames.ts";
 import type { Frame } from "../host/protocol.ts";
 import type * as wire from "../host/wire.ts";
 import { monotonicMs } from "../real.ts";
 import { HostClock } from "./host-clock.ts";
 import type { FromThread, ThreadData, ToThread } from "./messages.ts";
-import { CHECK_EVERY_MS, Watchdog, WORKING_CALL } from "./watchdog.ts";
+import { CHECK_EVERY_MS, Watchdog } from "./watchdog.ts";
 
 /** The main thread numbers its calls from 1. */
 const CLOCK_CALL = 0;
@@ -15,65 +16,73 @@ const CALIBRATE_EVERY_CHECKS = 10;
 
 const data = workerData as ThreadData;
 const clock = new HostClock();
-const host = new HostProcess(data.program, { onFrames, onEnd });
-const watchdog = new Watchdog(data, clock, { post, send: (json) => host.send(json) });
+const watchdog = new Watchdog(data, clock, { post, send });
 const timer = setInterval(check, CHECK_EVERY_MS);
-/** The answer to the greeting waits for the first calibration, so that no lease comes before it. */
-let held: Frame[] | undefined = [];
+let socket: Socket | undefined;
+/** What the main thread knows of the clock of the host. */
+let clockOffsetMs: number | undefined;
 /** The time of the open call `clock`. */
 let askedMs: number | undefined;
 let checksSinceAsking = 0;
-let isFrozen = false;
 let hasEnded = false;
 
 data.port.on("message", (message: ToThread) => {
-  if (message === "kill") return host.kill();
-  if ("supervision" in message) {
-    watchdog.supervision = message.supervision;
-    return;
-  }
-  host.send(message.json);
-  if (message.answered !== undefined) watchdog.onAnswer(message.answered);
+  if (message === "endWhenIdle") onEnd();
+  else if ("channel" in message) open(message.channel);
+  else if ("records" in message) watchdog.leases.addRecords(message.records);
+  else if ("json" in message) socket?.write(bytesOf([message.json]));
+  else watchdog.supervision = message.supervision;
 });
+
+function open({ address, secret }: wire.WatchdogChannel): void {
+  const reader = new FrameReader();
+  socket = connect({ path: address });
+  socket.on("data", (part: Buffer) => onFrames(reader.read(part)));
+  socket.on("error", (error: NodeJS.ErrnoException) => {
+    // Once it is connected, the host ends with this channel, and the main thread notices that.
+    if (clockOffsetMs === undefined) post({ failure: `cannot be reached over a Unix socket (${error.code})` });
+  });
+  socket.write(secret);
+  askForClock();
+}
 
 function post(message: FromThread): void {
   data.port.postMessage(message);
 }
 
+function send(frame: object): void {
+  socket?.write(bytesOf([JSON.stringify(frame)]));
+}
+
 function onFrames(frames: Frame[]): void {
   const passed: Frame[] = [];
-  for (const frame of frames) {
-    if (frame.call?.ping) {
-      host.send(JSON.stringify({ id: frame.id, answer: { blocked_ms: watchdog.blockedMs } satisfies wire.Pong }));
-    } else if (frame.call) {
-      watchdog.observe(frame);
-      passed.push(frame);
-    } else if (frame.id === CLOCK_CALL) {
-      if (askedMs !== undefined && typeof frame.answer === "number")
-        clock.calibrate(askedMs, frame.answer, monotonicMs());
-      askedMs = undefined;
-      passed.push(...(held ?? []));
-      held = undefined;
-    } else if (held) {
-      held.push(frame);
-      askForClock();
-    } else if (frame.id !== WORKING_CALL) {
-      passed.push(frame);
-    }
+  for (const { id, call, answer } of frames) {
+    if (call?.renew) watchdog.leases.renew(call.renew.attempt, clock.toLocal(call.renew.lease_end_ms));
+    if (call?.ping) send({ id, answer: { blocked_ms: watchdog.blockedMs } satisfies wire.Pong });
+    else if (call) passed.push({ call });
+    else if (id === CLOCK_CALL) onClock(answer as number);
   }
   if (passed.length > 0) post(passed);
+}
+
+function onClock(hostMs: number): void {
+  if (askedMs !== undefined) clock.calibrate(askedMs, hostMs, monotonicMs());
+  askedMs = undefined;
+  if (clockOffsetMs === clock.toLocal(0)) return;
+  clockOffsetMs = clock.toLocal(0);
+  post({ clockOffsetMs });
 }
 
 function askForClock(): void {
   if (askedMs !== undefined) return;
   askedMs = monotonicMs();
   checksSinceAsking = 0;
-  host.send(JSON.stringify({ id: CLOCK_CALL, call: { clock: {} } satisfies wire.GuestCall }));
+  send({ id: CLOCK_CALL, call: { clock: {} } satisfies wire.GuestCall });
 }
 
-function onEnd(how: string): void {
+function onEnd(): void {
   hasEnded = true;
-  post({ ended: isFrozen ? "has stopped answering" : how });
+  socket?.destroy();
   endIfIdle();
 }
 
@@ -88,8 +97,8 @@ function checkHost(): void {
   if (!watchdog.supervision) return;
   checksSinceAsking += 1;
   if (askedMs !== undefined && checksSinceAsking * CHECK_EVERY_MS > watchdog.supervision.frozenAfterMs) {
-    isFrozen = true;
-    host.kill();
+    checksSinceAsking = 0;
+    post({ failure: "has stopped answering" });
   } else if (checksSinceAsking >= CALIBRATE_EVERY_CHECKS) {
     askForClock();
   }

@@ -1,8 +1,8 @@
-// What the main thread and the thread that owns the host send each other.
+// What the main thread and the thread of the watchdog send each other.
 
 import type { MessagePort } from "node:worker_threads";
-import type { HostProgram } from "../host/find.ts";
 import type { Frame } from "../host/protocol.ts";
+import type * as wire from "../host/wire.ts";
 
 export const EXIT_CODE = 70;
 
@@ -16,16 +16,15 @@ export const Slot = {
   /** The number that the host has given that function. */
   function: 1,
   blockedAfterMs: 2,
-  /** Steps begin in the order of their frames, so a count says which of them have begun. */
-  stepsBegun: 3,
   /** It is 1 from a message "probe" until the event loop of the main thread has handled it. */
-  isProbed: 4,
+  isProbed: 3,
 } as const;
 
 export interface ThreadData {
-  program: HostProgram;
   port: MessagePort;
   slots: Int32Array;
+  /** The memory of the record that describes the latest turn. */
+  turn: SharedArrayBuffer;
   /** The memory of `native-call.ts`. */
   nativeCall: Uint8Array;
   /** The inspector reaches only the main thread of the process. */
@@ -40,9 +39,23 @@ export interface Supervision {
   frozenAfterMs: number;
 }
 
-export type ToThread = { json: string; answered: number | undefined } | { supervision: Supervision } | "kill";
+export type ToThread =
+  | { channel: wire.WatchdogChannel }
+  | { supervision: Supervision }
+  /** The memory of further records for attempts. */
+  | { records: SharedArrayBuffer }
+  /** An answer for which the pipe has had no room. */
+  | { json: string }
+  | "endWhenIdle";
 
-export type FromThread = Frame[] | { ended: string } | "probe";
+export type FromThread =
+  /** The calls `renew`, `stop` and `shutting_down`. */
+  | Frame[]
+  /** What turns a time of the host into one of `monotonicMs`. */
+  | { clockOffsetMs: number }
+  /** The end of a sentence about a host that has to be killed. */
+  | { failure: string }
+  | "probe";
 
 /** An attempt whose lease has ended. `id` is that of the call of the host. */
 export interface Overdue {

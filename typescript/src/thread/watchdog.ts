@@ -1,19 +1,20 @@
 // `Watchdog`: notices leases that end, workflow functions that block, and steps that block the event loop.
 
 import { writeSync } from "node:fs";
-import type { Frame } from "../host/protocol.ts";
 import type * as wire from "../host/wire.ts";
 import { monotonicMs } from "../real.ts";
 import { killChildren } from "./children.ts";
 import type { HostClock } from "./host-clock.ts";
 import { evaluate, interrupt, type Question } from "./inspector.ts";
+import { type EndedLease, Leases } from "./leases.ts";
 import { describeOverdue, type FromThread, type Overdue, Slot, type Supervision, type ThreadData } from "./messages.ts";
+import { WorkRecord } from "./records.ts";
 import { ThreadClock } from "./thread-clock.ts";
 
 /** The watchdog counts its checks instead of time, so that a process which was suspended is not blamed for it. */
 export const CHECK_EVERY_MS = 100;
-/** The ID of the calls `working`, whose answers nothing needs. */
-export const WORKING_CALL = Number.MAX_SAFE_INTEGER;
+/** The ID of the calls whose answers nothing needs. */
+const UNAWAITED_CALL = Number.MAX_SAFE_INTEGER;
 const KEEP_LEASE_EVERY_CHECKS = 10;
 const SLOW_AFTER_CHECKS = 10;
 const STOP_AFTER_CHECKS = 2;
@@ -25,34 +26,20 @@ const KILL_AFTER_MS = 1000;
 /** The cluster tries a function three times within this time. */
 const BLAME_WITHIN_MS = 2000;
 
-interface Lease extends Overdue {
-  /** The number of steps that the host has sent before this one. */
-  position: number;
-  endMs: number;
-  overdueChecks: number;
-}
-
-interface OpenTurn {
-  id: number;
-  run: string | undefined;
-}
-
 /** How the watchdog reaches the main thread and the host. */
 export interface Outlets {
   post(message: FromThread): void;
-  send(json: string): void;
+  send(frame: object): void;
 }
 
 export class Watchdog {
   supervision: Supervision | undefined;
+  readonly leases = new Leases();
   readonly #data: ThreadData;
   readonly #clock: HostClock;
   readonly #outlets: Outlets;
   readonly #mainClock: ThreadClock;
-  readonly #leases = new Map<number, Lease>();
-  /** The latest turn of each function. */
-  readonly #turns = new Map<number, OpenTurn>();
-  #stepsSent = 0;
+  readonly #latestTurn: WorkRecord;
   #checks = 0;
   #turn = 0;
   #turnChecks = 0;
@@ -61,65 +48,33 @@ export class Watchdog {
   #silentChecks = 0;
   #isInterrupting = false;
   #isExiting = false;
-  #blamed: { run: string | undefined; message: string } | undefined;
+  #hasBlamed = false;
 
   constructor(data: ThreadData, clock: HostClock, outlets: Outlets) {
     this.#data = data;
     this.#clock = clock;
     this.#outlets = outlets;
     this.#mainClock = new ThreadClock(data.statFile);
+    this.#latestTurn = new WorkRecord(data.turn);
   }
 
   /** Whether code still runs for which it may have to end the program. */
   get isNeeded(): boolean {
-    return this.#read("turn") !== 0 || (this.supervision?.ifStuck === "exit" && this.#leases.size > 0);
-  }
-
-  /** Notes a call of the host, and converts the end of its lease. */
-  observe({ id = 0, call: { step, renew, turn, drop } = {} }: Frame): void {
-    if (step) {
-      step.lease_end_ms = this.#clock.toLocal(step.lease_end_ms);
-      const position = this.#stepsSent++;
-      this.#leases.set(id, {
-        id,
-        step: step.name,
-        run: step.run,
-        position,
-        endMs: step.lease_end_ms,
-        overdueChecks: 0,
-      });
-    } else if (renew) {
-      renew.lease_end_ms = this.#clock.toLocal(renew.lease_end_ms);
-      const lease = this.#leases.get(renew.attempt);
-      if (lease) lease.endMs = renew.lease_end_ms;
-    } else if (turn) {
-      const run = turn.event.start ? turn.event.start.run : this.#turns.get(turn.function)?.run;
-      this.#turns.set(turn.function, { id, run });
-      this.#answerIfBlamed({ id, run });
-    } else if (drop) {
-      this.#turns.delete(drop.function);
-    }
-  }
-
-  onAnswer(id: number): void {
-    this.#leases.delete(id);
+    return this.#read("turn") !== 0 || (this.supervision?.ifStuck === "exit" && this.leases.hasRunningAttempt);
   }
 
   check(): void {
-    const hasWork = this.#read("turn") !== 0 || this.#leases.size > 0;
+    const hasWork = this.#read("turn") !== 0 || this.#read("isProbed") !== 0 || this.leases.hasAttempt;
     if (++this.#checks % KEEP_LEASE_EVERY_CHECKS === 0) this.#keepLeaseOfRun();
     if (!hasWork || this.#mainClock.hasSpent(CHECK_EVERY_MS)) {
       this.#checkTurn();
       this.#checkEventLoop();
     }
-    const nowMs = monotonicMs();
-    for (const lease of this.#leases.values()) this.#checkLease(lease, nowMs);
+    for (const lease of this.leases.check(monotonicMs() - this.#clock.uncertaintyMs)) this.#enforce(lease);
   }
 
   #keepLeaseOfRun(): void {
-    if (this.#read("turn") === 0) return;
-    const call: wire.GuestCall = { working: { function: this.#read("function") } };
-    this.#outlets.send(JSON.stringify({ id: WORKING_CALL, call }));
+    if (this.#read("turn") !== 0) this.#call({ working: { function: this.#read("function") } });
   }
 
   #checkTurn(): void {
@@ -127,7 +82,7 @@ export class Watchdog {
     this.#turnChecks = turn !== 0 && turn === this.#turn ? this.#turnChecks + 1 : 0;
     this.#turn = turn;
     this.#checksAtPause = Math.min(this.#checksAtPause, this.#turnChecks);
-    if (this.#turnChecks === 0 || this.#blamed) return;
+    if (this.#turnChecks === 0 || this.#hasBlamed) return;
     const blockedMs = this.#turnChecks * CHECK_EVERY_MS;
     const limitMs = this.#read("blockedAfterMs");
     const checksMax = Math.ceil(limitMs / CHECK_EVERY_MS);
@@ -141,31 +96,27 @@ export class Watchdog {
   }
 
   #giveUp(blockedMs: number): void {
-    const turn = this.#turns.get(this.#read("function"));
+    const { id, run } = this.#latestTurn;
     const reason = this.#data.canInspect
       ? "it is in a native call, or the inspector of Node is not available"
       : "it runs in a worker thread; use the main thread of a process, as the pool forks of vitest does";
     const blocked = `has blocked for ${blockedMs / 1000} s, and Holdfast can neither stop it nor name its line, because ${reason}`;
-    const why = `the workflow function of run ${turn?.run} ${blocked}`;
-    if (!this.supervision) {
+    const why = `the workflow function of run ${run} ${blocked}`;
+    const message = `it ${blocked}`;
+    if (this.supervision) {
+      this.#hasBlamed = true;
+      // This quarantines the run, which would otherwise end one worker after the other.
+      this.#call({ blame: { run, message } });
+      setTimeout(() => kill(why), BLAME_WITHIN_MS);
+    } else {
       writeError(why);
-      // The function may return after all. The host keeps the first answer, so the test fails as a worker would.
-      if (turn) this.#answerCrashed(turn.id, `it ${blocked}`);
-      return;
     }
-    this.#blamed = { run: turn?.run, message: `it ${blocked}` };
-    if (turn) this.#answerIfBlamed(turn);
-    setTimeout(() => kill(why), BLAME_WITHIN_MS);
+    // The function may return after all. The host keeps the first answer, so a test fails as a worker would.
+    this.#outlets.send({ id, error: { kind: "crashed", message } });
   }
 
-  /** The answers quarantine the run, which would otherwise end one worker after the other. */
-  #answerIfBlamed({ id, run }: OpenTurn): void {
-    if (!this.#blamed || this.#blamed.run !== run) return;
-    this.#answerCrashed(id, this.#blamed.message);
-  }
-
-  #answerCrashed(id: number, message: string): void {
-    this.#outlets.send(JSON.stringify({ id, error: { kind: "crashed", message } }));
+  #call(call: wire.GuestCall): void {
+    this.#outlets.send({ id: UNAWAITED_CALL, call });
   }
 
   /** How long the event loop has stood still. */
@@ -176,21 +127,17 @@ export class Watchdog {
   #checkEventLoop(): void {
     if (this.#read("isProbed")) {
       if (++this.#silentChecks === SLOW_AFTER_CHECKS && this.#turn === 0) void this.#interrupt(["warnOfStep"]);
-    } else if (this.#leases.size > 0) {
+    } else if (this.leases.hasAttempt) {
       this.#silentChecks = 0;
       Atomics.store(this.#data.slots, Slot.isProbed, 1);
       this.#outlets.post("probe");
     }
   }
 
-  #checkLease(lease: Lease, nowMs: number): void {
-    // An attempt that has not begun does no harm, and looks at its lease before it begins. The count wraps around.
-    const hasBegun = ((this.#read("stepsBegun") - lease.position) | 0) > 0;
-    const isOverdue = hasBegun && nowMs >= lease.endMs + this.#clock.uncertaintyMs;
-    lease.overdueChecks = isOverdue ? lease.overdueChecks + 1 : 0;
-    // After a suspension, the first check comes before the renewals that wait in the pipe.
-    if (lease.overdueChecks === STOP_AFTER_CHECKS) this.#outlets.post([{ call: { stop: { attempt: lease.id } } }]);
-    if (lease.overdueChecks >= EXIT_AFTER_CHECKS && this.supervision?.ifStuck === "exit") this.#exit(lease);
+  #enforce(lease: EndedLease): void {
+    // After a suspension, the first check comes before the renewals that wait in the channel.
+    if (lease.checks === STOP_AFTER_CHECKS) this.#outlets.post([{ call: { stop: { attempt: lease.id } } }]);
+    if (lease.checks >= EXIT_AFTER_CHECKS && this.supervision?.ifStuck === "exit") this.#exit(lease);
   }
 
   /** Only the main thread can end the process with an exit code. */

@@ -18,6 +18,13 @@ import type { Registry } from "./registry.ts";
 /** A worker looks for clocks and random numbers in this many runs of each workflow, and requests to each handler. */
 const WATCHED_RUNS = 20;
 
+/** What the host has said about an attempt. */
+interface Notices {
+  leaseEndMs?: number;
+  isShuttingDown?: true;
+  isStopped?: true;
+}
+
 export class Guest {
   readonly pipe: Pipe;
   readonly registries: Registry[] = [];
@@ -28,6 +35,9 @@ export class Guest {
   readonly #isStrict: boolean;
   readonly #functions = new Map<number, WorkflowFunction>();
   readonly #runs = new Map<string, number>();
+  /** What has come through the watchdog for attempts that still wait in the pipe. */
+  readonly #earlyNotices = new Map<number, Notices>();
+  #lastAttempt = 0;
 
   constructor(pipe: Pipe, { isStrict }: { isStrict: boolean }) {
     guard.install();
@@ -36,9 +46,9 @@ export class Guest {
     pipe.handlers.turn = (turn, id) => this.#onTurn(turn, id);
     pipe.handlers.drop = (fields) => this.#drop(fields.function);
     pipe.handlers.step = (call, id) => this.#onStep(call, id);
-    pipe.handlers.renew = ({ attempt, lease_end_ms }) => this.attempts.get(attempt)?.renew(lease_end_ms);
-    pipe.handlers.shutting_down = ({ attempt }) => this.attempts.get(attempt)?.announceShutdown();
-    pipe.handlers.stop = ({ attempt }) => this.attempts.get(attempt)?.stop();
+    pipe.handlers.renew = ({ attempt, lease_end_ms }) => this.#notify(attempt, { leaseEndMs: lease_end_ms });
+    pipe.handlers.shutting_down = ({ attempt }) => this.#notify(attempt, { isShuttingDown: true });
+    pipe.handlers.stop = ({ attempt }) => this.#notify(attempt, { isStopped: true });
     void pipe.ended.then(() => {
       this.stopAttempts();
       for (const number of this.#functions.keys()) this.#drop(number);
@@ -57,6 +67,7 @@ export class Guest {
   #onTurn(turn: wire.HostCallTurn, id: number): void {
     if (turn.event.start) this.#functions.set(turn.function, this.#createFunction(turn.function, turn.event.start));
     const owner = known(this.#functions.get(turn.function), "a function");
+    owner.callId = id;
     owner.turn(turn, (actions) => {
       if (!turn.ahead) return this.#answerTurn(id, owner, actions);
       owner.lookAhead.play(turn, actions, (ahead) => this.#answerTurn(id, owner, actions, ahead));
@@ -115,19 +126,36 @@ export class Guest {
     this.#functions.delete(number);
   }
 
+  #notify(id: number, notices: Notices): void {
+    const attempt = this.attempts.get(id);
+    if (attempt) apply(notices, attempt);
+    // The IDs rise, so an attempt with a lower one has ended.
+    else if (id > this.#lastAttempt) this.#earlyNotices.set(id, { ...this.#earlyNotices.get(id), ...notices });
+  }
+
+  #add(id: number, attempt: RunningAttempt): void {
+    this.attempts.set(id, attempt);
+    this.#lastAttempt = id;
+    const notices = this.#earlyNotices.get(id);
+    if (notices) apply(notices, attempt);
+    this.#earlyNotices.delete(id);
+  }
+
   #onStep(call: wire.HostCallStep, id: number): void {
     const { registry, step, caller } = this.#findStep(call);
     warnOfAttempt(step, call);
     const attempt = new RunningAttempt(this.pipe, id, call, step);
     const code = this.findReplacement(step.name) ?? known(step.code, "the code of a step");
+    const thread = known(this.pipe.thread, "a watchdog");
     const perform = async () => {
-      this.pipe.thread?.beginStep(id, step.place);
+      const record = thread.beginStep(id, attempt);
       const answer = await execute({ attempt, code, hook: registry.hook });
+      thread.endStep(record);
       this.attempts.delete(id);
       this.pipe.answer(id, answer);
     };
     const begin = () => context.attempts.run(attempt, perform);
-    this.attempts.set(id, attempt);
+    this.#add(id, attempt);
     // The frames behind this one may renew or stop the attempt, and its function may block.
     if (caller) caller.runInAsyncScope(() => setImmediate(begin));
     else setImmediate(begin);
@@ -145,6 +173,12 @@ export class Guest {
     const registry = known(this.registries[owner.start.worker], "a worker");
     return { registry, ...known(owner.closures.get(known(call.op, "a closure")), "a closure") };
   }
+}
+
+function apply({ leaseEndMs, isShuttingDown, isStopped }: Notices, attempt: RunningAttempt): void {
+  if (leaseEndMs !== undefined) attempt.renew(leaseEndMs);
+  if (isShuttingDown) attempt.announceShutdown();
+  if (isStopped) attempt.stop();
 }
 
 /** The host names only what this program has described to it. */

@@ -13,7 +13,7 @@ import type * as wire from "../host/wire.ts";
 import { report, warnOnce } from "../log.ts";
 import { currentPlace, describe, textOf } from "../places.ts";
 import { setImmediate } from "../real.ts";
-import type { HostThread } from "../thread/host-thread.ts";
+import type { WatchdogThread } from "../thread/watchdog-thread.ts";
 import { BadValue } from "../values/index.ts";
 import { type Invocation, prepare } from "./invocation.ts";
 import { LookAhead } from "./look-ahead.ts";
@@ -37,7 +37,7 @@ export interface Surroundings {
   /** The number that the host has given the function. */
   number: number;
   /** The thread that ends a turn which blocks for `blockedAfterMs`. */
-  thread: HostThread | undefined;
+  thread: WatchdogThread | undefined;
   blockedAfterMs: number;
   /** Reports that the function is broken, although it is not its turn. */
   onBrokenBetweenTurns(why: string): void;
@@ -65,6 +65,8 @@ export class WorkflowFunction {
   /** The recorded time zone of its schedule. It is empty if there is none. */
   scheduleZone: string | undefined;
   turns = 0;
+  /** The ID of the latest call `turn` of the host. */
+  callId = 0;
   isSilent = false;
   isOver = false;
   broken: string | undefined;
@@ -122,7 +124,8 @@ export class WorkflowFunction {
       void Promise.resolve().then(run);
       context.function = this;
       guard.enter(this);
-      this.surroundings.thread?.enterTurn(this.surroundings.number, this.surroundings.blockedAfterMs);
+      const { thread, number, blockedAfterMs } = this.surroundings;
+      thread?.enterTurn({ id: this.callId, function: number, run: this.start.run, blockedAfterMs });
     });
     setImmediate(() => {
       this.surroundings.thread?.leaveTurn();

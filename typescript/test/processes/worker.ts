@@ -49,15 +49,27 @@ function spin(durationMs: number): void {
 }
 
 const quick = step("quick", () => "quick");
+/** Its output does not fit into the pipe, and the event loop blocks right after it. */
+const large = step("large", () => {
+  setImmediate(() => {
+    while (!existsSync(GATE)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
+  });
+  return "x".repeat(900_000);
+});
 const shared = new Promise(() => {});
 
 const scenarios: Record<string, (cx: Cx) => unknown> = {
   gated: (cx) => cx.step(gated),
   deaf: (cx) => cx.step(deaf),
+  waiting: (cx) => {
+    const late = cx.step(computes, 0, { atMostOnce: true });
+    return Promise.all([cx.step(computes, LONG_MS), late]);
+  },
   long: async (cx) => [await cx.step(computes, LONG_MS), await cx.step(executes, LONG_MS / 1000)],
   behind: (cx) => Promise.all([cx.step(executes, (2 * LONG_MS) / 1000), cx.step(quick, undefined, { timeout: 100 })]),
   blocks: (cx) => Promise.all([cx.step(gated, undefined, { timeout: 500 }), cx.step(blocks)]),
   executes: (cx) => cx.step(executes, 8, { timeout: 100 }),
+  large: async (cx) => (await cx.map(large, [undefined])).join().length,
   spins: (cx) => cx.unchecked(() => spin(1500)),
   clock: () => typeof Date.now(),
   shared: async () => await shared,
@@ -77,7 +89,7 @@ const flow = workflow(queue || "flow", async (cx, scenario: string) => (await sc
 await serve({
   queue,
   workflows: [flow],
-  steps: [gated, deaf, computes, executes, blocks, quick],
+  steps: [gated, deaf, computes, executes, blocks, quick, large],
   ...JSON.parse(OPTIONS),
 });
 console.log("serve has returned");

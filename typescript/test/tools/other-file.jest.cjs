@@ -4,6 +4,9 @@ const fs = require("node:fs");
 const { setLogger, workflow } = require("holdfast");
 const { testCluster } = require("holdfast/testing");
 
+// The package starts its host although a test has replaced this module.
+jest.mock("node:child_process");
+
 test("the checks work in each file of tests", async () => {
   setLogger(() => {});
   const reads = workflow("reads", async () => fs.existsSync(__filename));

@@ -1,0 +1,172 @@
+// `WatchdogThread`: starts the thread of the watchdog, and shows it what the main thread executes.
+
+import { isMainThread, MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from "node:worker_threads";
+import { context, shared } from "../context.ts";
+import type { Frame } from "../host/protocol.ts";
+import type * as wire from "../host/wire.ts";
+import { deferred } from "../promises.ts";
+import { realGlobal, setImmediate } from "../real.ts";
+import type { RunningAttempt } from "../step/running-attempt.ts";
+import { createInspection, endInspection } from "./inspection.ts";
+import {
+  type FromThread,
+  type Inspection,
+  Slot,
+  type Supervision,
+  type ThreadData,
+  type ToThread,
+} from "./messages.ts";
+import { nativeCall } from "./native-call.ts";
+import { memoryFor, recordsIn, WorkRecord } from "./records.ts";
+import { statFileOfThisThread } from "./thread-clock.ts";
+
+/** The bundle of `main.ts`, which `build.js` puts here. */
+declare const THREAD_SOURCE: string;
+
+const INT32_MAX = 2 ** 31 - 1;
+const RECORDS_AT_A_TIME = 64;
+
+/** The threads find their inspections here, by their IDs. */
+const inspections = shared("inspection", () => new Map<number, Inspection>(), realGlobal);
+
+interface Listener {
+  onFrames(frames: Frame[]): void;
+  /** The host has to be killed. `how` continues a sentence about it. */
+  onFailure(how: string): void;
+}
+
+/** A turn of a workflow function. */
+export interface WatchedTurn {
+  /** The ID of the call of the host. */
+  id: number;
+  /** The number that the host has given the function. */
+  function: number;
+  run: string;
+  blockedAfterMs: number;
+}
+
+export class WatchdogThread {
+  readonly #port: MessagePort;
+  readonly #listener: Listener;
+  readonly #slots = new Int32Array(new SharedArrayBuffer(Object.keys(Slot).length * Int32Array.BYTES_PER_ELEMENT));
+  /** The definitions of the steps that are running, by the IDs of their calls. */
+  readonly #placesOfSteps = new Map<number, string>();
+  readonly #freeRecords: WorkRecord[] = [];
+  readonly #turn: WorkRecord;
+  readonly #connected = deferred<void>();
+  #clockOffsetMs = 0;
+  #lastTurn = 0;
+
+  constructor(listener: Listener) {
+    const { port1, port2 } = new MessageChannel();
+    const workerData: ThreadData = {
+      port: port2,
+      slots: this.#slots,
+      turn: memoryFor(1),
+      nativeCall,
+      canInspect: isMainThread,
+      statFile: statFileOfThisThread(),
+    };
+    // Without options and variables of Node, the thread runs none of the loaders and agents of the program.
+    const thread = new Worker(THREAD_SOURCE, { eval: true, workerData, transferList: [port2], execArgv: [], env: {} });
+    const { threadId } = thread;
+    inspections.set(threadId, createInspection(this.#slots, this.#placesOfSteps));
+    thread.on("error", (error) => listener.onFailure(`has lost its thread (${error})`));
+    thread.on("exit", () => inspections.delete(threadId));
+    thread.unref();
+    this.#listener = listener;
+    this.#turn = new WorkRecord(workerData.turn);
+    this.#port = port1;
+    this.#port.on("message", (message: FromThread) => this.#receive(message));
+    this.#port.unref();
+  }
+
+  /** Returns once the thread has reached the host, and has read its clock. */
+  connect(channel: wire.WatchdogChannel): Promise<void> {
+    this.#post({ channel });
+    return this.#connected.promise;
+  }
+
+  /** Converts a time of the host to one of `monotonicMs`. */
+  toLocal(hostMs: number): number {
+    return hostMs + this.#clockOffsetMs;
+  }
+
+  /** Lets an attempt that blocks the event loop learn of its lease. */
+  poll(): void {
+    for (let next = receiveMessageOnPort(this.#port); next; next = receiveMessageOnPort(this.#port)) {
+      // Only the event loop may answer a probe.
+      if (next.message === "probe") context.attempts.exit(setImmediate, () => this.#receive("probe"));
+      else this.#receive(next.message);
+    }
+  }
+
+  /** Sends an answer over the channel of the watchdog, which does not need the event loop of this thread. */
+  sendCopy(json: string): void {
+    this.#post({ json });
+  }
+
+  /** The host has ended, so no further turn or attempt begins. */
+  endWhenIdle(): void {
+    this.#post("endWhenIdle");
+  }
+
+  supervise(supervision: Supervision): void {
+    this.#post({ supervision });
+  }
+
+  /** Each attempt has to be announced here before its code runs. The result is for `endStep`. */
+  beginStep(id: number, { step, runId, leaseEndMs, definition }: RunningAttempt): WorkRecord {
+    const record = this.#takeRecord();
+    record.setStep(step, leaseEndMs);
+    record.setCall(id, runId);
+    this.#placesOfSteps.set(id, definition.place);
+    return record;
+  }
+
+  endStep(record: WorkRecord): void {
+    this.#placesOfSteps.delete(record.id);
+    record.clear();
+    this.#freeRecords.push(record);
+  }
+
+  /** Code of a workflow function is about to run. */
+  enterTurn(turn: WatchedTurn): void {
+    this.#lastTurn = (this.#lastTurn % INT32_MAX) + 1;
+    this.#turn.setCall(turn.id, turn.run);
+    this.#slots[Slot.function] = turn.function;
+    this.#slots[Slot.blockedAfterMs] = Math.min(Math.max(turn.blockedAfterMs, 1), INT32_MAX);
+    Atomics.store(this.#slots, Slot.turn, this.#lastTurn);
+  }
+
+  leaveTurn(): void {
+    Atomics.store(this.#slots, Slot.turn, 0);
+    endInspection();
+  }
+
+  #takeRecord(): WorkRecord {
+    if (this.#freeRecords.length === 0) {
+      const records = memoryFor(RECORDS_AT_A_TIME);
+      this.#post({ records });
+      this.#freeRecords.push(...recordsIn(records));
+    }
+    return this.#freeRecords.pop() as WorkRecord;
+  }
+
+  #receive(message: FromThread): void {
+    if (message === "probe") {
+      Atomics.store(this.#slots, Slot.isProbed, 0);
+    } else if (Array.isArray(message)) {
+      this.#listener.onFrames(message);
+    } else if ("failure" in message) {
+      this.#listener.onFailure(message.failure);
+    } else {
+      this.#clockOffsetMs = message.clockOffsetMs;
+      this.#connected.resolve();
+    }
+  }
+
+  #post(message: ToThread): void {
+    this.#port.postMessage(message);
+  }
+}
