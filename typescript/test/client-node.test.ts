@@ -47,6 +47,15 @@ describe("with a node", async () => {
   after(() => cleanUps[0]?.());
   await node.serve({ workflows: [report, waiting] });
 
+  test("execute starts a run once and returns its output, also if the client has a timeout", async () => {
+    assert.deepEqual(await client.execute(report, "executed", { cents: 5 }), { cents: 5 });
+    assert.deepEqual(await client.execute(report, "executed", { cents: 5 }), { cents: 5 });
+    await assert.rejects(client.execute(report, "executed", 6), { kind: "id_conflict" });
+    assert.equal(await client.execute(waiting, "signalled", undefined, { withSignal: [go, "now"] }), "now");
+    await assert.rejects(client.execute(waiting, "too-slow", undefined, { timeout: 1 }), { name: "RunFailed" });
+    assert.equal(await node.connect({ timeout: "1m" }).execute(report, "in-two-calls", 7), 7);
+  });
+
   test("the first calls start one host, which is replaced if it dies, and ends with the client", async () => {
     await client.start(waiting, "orphan");
     const own = node.connect();

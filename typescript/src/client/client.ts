@@ -7,7 +7,7 @@ import { ms } from "../duration.ts";
 import type * as wire from "../host/wire.ts";
 import { type Id, idOf, optionalIdOf } from "../ids.ts";
 import { placeOfCall } from "../places.ts";
-import { encode } from "../values/index.ts";
+import { decode, encode } from "../values/index.ts";
 import type { InputAnd } from "../workflow/cx.ts";
 import { Batch, checkBatchFilter } from "./batch.ts";
 import { type ClientOptions, CONNECTION, Connection } from "./connection.ts";
@@ -99,18 +99,42 @@ export class Client implements AsyncDisposable {
     ...[input, options = {}]: InputAnd<In | Given, StartOptions<T>>
   ): Promise<Run<Out>> {
     checkKind(workflow, "workflow", "client.start");
-    const { at, overlap, withSignal, signalId, request, ifEnded = "return_result", ...others } = options;
-    if ("signal" in others) throw new TypeError("a start has no option signal; write withSignal: [signal, value]");
-    if (withSignal && !Array.isArray(withSignal)) throw new TypeError("withSignal has the form [signal, value]");
-    const start: wire.NewRun = {
-      ...startFields(workflow, id, input, { ...others, ifEnded }),
-      at_ms: timeField(at),
-      overlap: overlapField(overlap, others),
-      signal: withSignal && signalFields(withSignal[0], withSignal[1]),
-      signal_id: optionalIdOf("signalId", signalId),
-      request: optionalIdOf("the option request", request),
-    };
+    const start = newRun(workflow, id, input, options);
     return new Run(this.#connection, await this.#connection.ask({ start }), { workflow });
+  }
+
+  /**
+   * Starts a run, waits for its end however long it takes, and returns its output.
+   *
+   * It does the same as {@link Client.start} and then {@link Run.result}, but usually needs one call to the cluster instead
+   * of two. A client with a `timeout` makes both calls, because its timeout applies only to the start. The option `timeout`
+   * limits the run. To limit only the wait, use {@link Run.result}.
+   *
+   * @param workflow The workflow.
+   * @param id The ID of the run. Repeating the call with it starts no second run, and returns the same output.
+   * @throws {RunFailed} The run has failed, was cancelled or terminated, or has timed out.
+   * @throws {ClientError} The cluster refuses the start, as for {@link Client.start}, or no node has answered.
+   * @throws {BadValue} The input or the output does not match its schema, or the input cannot be stored as JSON without a
+   * change.
+   * @example
+   * ```ts
+   * const greeting = workflow<string, string>("greeting");
+   * console.log(await new Client().execute(greeting, "greeting-ada", "Ada"));
+   * ```
+   */
+  async execute<In, Out, T = unknown, Given = never>(
+    workflow: Workflow<In, Out, Given>,
+    id: string | number | bigint,
+    ...[input, options = {}]: InputAnd<In | Given, StartOptions<T>>
+  ): Promise<Out> {
+    checkKind(workflow, "workflow", "client.execute");
+    const connection = this.#connection;
+    const start = newRun(workflow, id, input, options);
+    // One call reports neither when the start is stored, nor that the run is held, for which a test has to fail.
+    if (connection.timeoutMs !== undefined || connection.isTest) {
+      return await new Run<Out>(connection, await connection.ask({ start }), { workflow }).result();
+    }
+    return decode(await connection.wait<string>({ execute: start }, {}), workflow.output) as Out;
   }
 
   /**
@@ -370,4 +394,18 @@ function readHandle(caller: string, what: string, given: HandleArguments) {
   }
   const { request } = only(caller, options, "request");
   return { workflow, name: idOf(what, name), request: optionalIdOf("the option request", request) };
+}
+
+function newRun<T>(workflow: AnyWorkflow, id: Id, input: unknown, options: StartOptions<T>): wire.NewRun {
+  const { at, overlap, withSignal, signalId, request, ifEnded = "return_result", ...others } = options;
+  if ("signal" in others) throw new TypeError("a start has no option signal; write withSignal: [signal, value]");
+  if (withSignal && !Array.isArray(withSignal)) throw new TypeError("withSignal has the form [signal, value]");
+  return {
+    ...startFields(workflow, id, input, { ...others, ifEnded }),
+    at_ms: timeField(at),
+    overlap: overlapField(overlap, others),
+    signal: withSignal && signalFields(withSignal[0], withSignal[1]),
+    signal_id: optionalIdOf("signalId", signalId),
+    request: optionalIdOf("the option request", request),
+  };
 }
