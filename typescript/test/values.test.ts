@@ -8,6 +8,7 @@ import * as v from "valibot";
 import { z } from "zod";
 import { setLogger } from "../src/log.ts";
 import { BadValue, checkSchema, decode, encode, json, type Schema, shapeOf } from "../src/values/index.ts";
+import { parse } from "../src/values/parse.ts";
 
 const SEEDED = { seed: 53, numRuns: 300 };
 
@@ -415,4 +416,21 @@ describe("shapes", () => {
       assert.deepEqual(shapeOf(schema), {});
     }
   });
+});
+
+test("a long number is found at any position, and in any notation", () => {
+  const long = [
+    "9007199254740993",
+    "-9007199254740993",
+    "123456789.123456789",
+    "1e400",
+    "1.5E+400",
+    "1e-400",
+    "1e1000",
+  ];
+  for (const literal of [...long, `0.${"0".repeat(400)}1`]) {
+    const texts = [literal, `{"a":${literal}}`, `[${literal},1]`, `[${literal}\n]`];
+    for (let spaces = 0; spaces < 20; spaces++) texts.push(`[${" ".repeat(spaces)}${literal}]`);
+    for (const text of texts) assert.equal(parse(text).longNumbers.length, 1, text);
+  }
 });

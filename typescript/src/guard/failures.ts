@@ -87,7 +87,7 @@ function warnOfUnawaited(owner: WorkflowFunction): void {
     (one) => !(one instanceof Cancelled || one instanceof Withdrawn),
   );
   for (const failure of failures.slice(0, WARNINGS_MAX)) {
-    const place = isError(failure) ? owner.placesOfFailures.get(failure) : undefined;
+    const place = isError(failure) ? owner.placesOfFailures?.get(failure) : undefined;
     if (place) owner.places.noteMessage(place);
     log.warn(`the workflow function has ended without awaiting a failure: ${describe(failure, place)}`);
   }

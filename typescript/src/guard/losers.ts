@@ -66,7 +66,6 @@ function isUnread({ wait, carriers }: Message): boolean {
 
 export class Losers {
   readonly #owner: WorkflowFunction;
-  readonly #waits = new WeakMap<OpenOperation, Promise<unknown>>();
   #unread: Message[] = [];
   /** What has arrived in this turn. */
   #arrived: Message | undefined;
@@ -75,16 +74,16 @@ export class Losers {
     this.#owner = owner;
   }
 
-  noteWait(operation: OpenOperation, promise: Promise<unknown>): void {
-    if (countReads(promise)) this.#waits.set(operation, promise);
+  noteWait(operation: OpenOperation): void {
+    countReads(operation.promise);
     if (!operation.takes || operation.takes.alongside) return;
     for (const message of this.#unread) message.isMissed ||= operation.takes.names.includes(message.subject);
   }
 
   noteArrival(operation: OpenOperation, request: string | undefined): void {
-    const wait = this.#waits.get(operation);
+    const wait = operation.promise;
     const subject = request === undefined ? operation.takes?.names[0] : `request ${request}`;
-    if (!wait || !subject) return;
+    if (!subject || Object.getPrototypeOf(wait) !== COUNTING) return;
     this.#arrived = { subject, at: operation.at, wait, carriers: new Set(), isMissed: false, isReported: false };
     this.#unread.push(this.#arrived);
   }
@@ -109,6 +108,7 @@ export class Losers {
   endTurn(): void {
     const owner = this.#owner;
     this.#arrived = undefined;
+    if (this.#unread.length === 0) return;
     this.#unread = this.#unread.filter(isUnread);
     for (const message of this.#unread.filter(({ isMissed }) => isMissed || owner.isOver)) {
       const what = `unread ${message.subject}`;

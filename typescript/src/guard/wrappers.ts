@@ -62,8 +62,12 @@ export class Swap {
     if (!holder || typeof original !== "function") return;
     if (original !== this.#original) this.#wrapper = this.#createWrapper(original as Callee);
     this.#original = original;
-    // The program may have frozen the object.
-    if (Reflect.set(holder, this.#name, this.#wrapper)) this.#holder = holder as Record<string, unknown>;
+    try {
+      (holder as Record<string, unknown>)[this.#name] = this.#wrapper;
+      this.#holder = holder as Record<string, unknown>;
+    } catch {
+      // The program has frozen the object. `Reflect.set` would not throw, but it is slower.
+    }
   }
 
   undo(): void {

@@ -9,6 +9,11 @@ const FLOAT_DIGITS_MAX = 17;
 /** Finds every number that may be too long, too large or too small, and sometimes a part of a string. */
 const SUSPECT =
   /(?:^|[:,[])\s*(-?(?:\d{16}|[1-9][\d.]{18}|0\.0*[1-9]\d{17}|0\.0{300}|[\d.]+[eE][+-]?\d{3})[\d.eE+-]*)/g;
+/**
+ * Each long number has 16 digits in a row, 19 digits and points, or an exponent of three digits. This search is faster than
+ * `SUSPECT`, because V8 skips most characters if the repetition is written out.
+ */
+const MANY_DIGITS = new RegExp(String.raw`${"[\\d.]".repeat(16)}(?:[\d.]{3}|(?<=\d{16}))|\d[eE][\d+-]\d\d+(?![\w"-])`);
 const TOKEN = /\\.|"|-?\d[\d.eE+-]*/g;
 
 export interface Parsed {
@@ -36,6 +41,7 @@ export function parse(text: string): Parsed {
 }
 
 function mayHaveLongNumber(text: string): boolean {
+  if (!MANY_DIGITS.test(text)) return false;
   SUSPECT.lastIndex = 0;
   for (let match = SUSPECT.exec(text); match; match = SUSPECT.exec(text)) {
     if (isLong(match[1] as string)) return true;

@@ -6,7 +6,6 @@ import { type BranchOptions, bound, count, refuseUnknown } from "../options.ts";
 import { deferred } from "../promises.ts";
 import type { Settled } from "./cx.ts";
 import type { WorkflowFunction } from "./function.ts";
-import { operationOf } from "./operation.ts";
 import { checkLoser, runningBranch } from "./outer-cx.ts";
 import { Scope } from "./scope.ts";
 
@@ -122,7 +121,7 @@ export class Branches<T> {
     const scopes = losers.flatMap(({ scope }) => [...scope.subtree()]);
     const operations = [
       ...scopes.flatMap((scope) => [...scope.operations]),
-      ...promises.flatMap((promise) => operationOf(promise) ?? []),
+      ...promises.flatMap((promise) => this.#owner.openByPromise.get(promise) ?? []),
     ];
     for (const scope of scopes) if (!scope.withdrawn) checkLoser(this.#owner, scope);
     for (const { scope } of losers) scope.withdrawn = withdrawn;

@@ -49,6 +49,7 @@ export class WorkflowFunction {
   readonly surroundings: Surroundings;
   readonly places: CallPlaces;
   readonly open = new Map<number, OpenOperation>();
+  readonly openByPromise = new Map<Promise<unknown>, OpenOperation>();
   /** The open waits and receives, which are among `open`. */
   readonly waits = new Set<OpenOperation>();
   /** The steps of `cx.run`, by their operations. */
@@ -57,7 +58,7 @@ export class WorkflowFunction {
   readonly lookAhead: LookAhead = new LookAhead(this);
   readonly losers: Losers = new Losers(this);
   /** The places of the operations that have failed, by their errors. */
-  readonly placesOfFailures = new WeakMap<Error, string>();
+  placesOfFailures: WeakMap<Error, string> | undefined;
   readonly root = new Scope(undefined);
   /** The branch whose function is being called. */
   startingBranch: Scope | undefined;
@@ -239,6 +240,7 @@ export class WorkflowFunction {
     if (outcome.failed) {
       const isLate = this.#cancelReason !== undefined;
       const failure = isLate ? new Cancelled(this.#cancelReason) : operation.failure(outcome.failed);
+      this.placesOfFailures ??= new WeakMap();
       this.placesOfFailures.set(failure, operation.at);
       this.#close(operation);
       operation.reject(failure);
@@ -267,6 +269,7 @@ export class WorkflowFunction {
 
   #close(operation: OpenOperation): void {
     this.open.delete(operation.op);
+    this.openByPromise.delete(operation.promise);
     this.waits.delete(operation);
     this.closures.delete(operation.op);
     operation.scope.operations.delete(operation);
@@ -418,6 +421,7 @@ export class WorkflowFunction {
     if (!this.isOver) this.places.noteDropBeforeEnd();
     this.isOver = true;
     this.open.clear();
+    this.openByPromise.clear();
     this.waits.clear();
   }
 }

@@ -24,15 +24,16 @@ export interface Plan<T> {
   /** The step of `cx.run`. */
   closure?: AnyStep;
   /** What a wait or a receive takes, such as "signal approval". */
-  takes?: { names: string[]; alongside: boolean };
+  takes?: { names: string[]; alongside: boolean } | undefined;
 }
 
-export interface OpenOperation extends Plan<unknown> {
+export interface OpenOperation extends Omit<Plan<unknown>, "closure"> {
   op: number;
   at: string;
   scope: Scope;
   /** The number of the turn that has begun it. */
   turn: number;
+  promise: Promise<unknown>;
   resolve(value: unknown): void;
   reject(error: unknown): void;
 }
@@ -41,13 +42,6 @@ export interface OpenOperation extends Plan<unknown> {
 export interface Closure {
   step: AnyStep;
   caller: AsyncResource;
-}
-
-const operations = new WeakMap<Promise<unknown>, OpenOperation>();
-
-/** Returns the operation behind a promise of `cx`. */
-export function operationOf(promise: Promise<unknown>): OpenOperation | undefined {
-  return operations.get(promise);
 }
 
 /**
@@ -77,17 +71,32 @@ export function begin<T>(owner: WorkflowFunction, scope: Scope, at: string, crea
 
   const { promise, resolve, reject } = deferred<unknown>();
   const op = owner.request(plan.action, at);
-  const operation: OpenOperation = { ...plan, op, at, scope, turn: owner.turns, resolve, reject };
+  // V8 is slow at spreading an object into a larger one.
+  const { action, what, read, failure, takes } = plan;
+  const operation: OpenOperation = {
+    action,
+    what,
+    read,
+    failure,
+    takes,
+    op,
+    at,
+    scope,
+    turn: owner.turns,
+    promise,
+    resolve,
+    reject,
+  };
   owner.open.set(op, operation);
   owner.lookAhead.note(op, plan.action);
   scope.add(operation);
   checkOuterWork(owner, operation);
   if (plan.takes) {
     owner.waits.add(operation);
-    owner.losers.noteWait(operation, promise);
+    owner.losers.noteWait(operation);
   }
   if (plan.closure) owner.closures.set(op, { step: plan.closure, caller: new AsyncResource("holdfast.run") });
-  operations.set(promise, operation);
+  owner.openByPromise.set(promise, operation);
 
   function withdraw(): boolean {
     const place = placeOfCall(withdraw);
