@@ -1,5 +1,6 @@
 """The fixtures that all tests share."""
 
+import gc
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -27,3 +28,9 @@ def shop(tmp_path: Path) -> Iterator[Shop]:
 @pytest.fixture(autouse=True)
 def forget_earlier_warnings() -> None:
     warn_once.cache_clear()
+
+
+@pytest.fixture(autouse=True, scope="session")
+def keep_collections_short() -> None:
+    """A collection follows each failed attempt. With all imported modules, it can outlast the next one's timeout."""
+    gc.freeze()
