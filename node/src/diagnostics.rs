@@ -2,6 +2,7 @@
 
 #[cfg(not(holdfast_sim))]
 pub mod logs;
+#[cfg(not(holdfast_sim))]
 mod moved_modules;
 pub(crate) mod problem_log;
 #[cfg(not(holdfast_sim))]

@@ -12,7 +12,7 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     rc::Rc,
     sync::{Arc, atomic::AtomicI64},
-    time::{Duration, SystemTime},
+    time::{Duration, Instant, SystemTime},
 };
 
 use holdfast_proto::{
@@ -42,6 +42,9 @@ use crate::{
     notice::{self, LastingProblem},
     protocol::Protocols,
 };
+
+/// After this time, drivers let the loop of a host read and write frames, even if more messages wait.
+const LOOP_HELD_MAX: Duration = Duration::from_millis(5);
 
 /// Starts the driver thread. The receiver is notified when the last driver thread has ended.
 pub(super) fn start(
@@ -196,7 +199,7 @@ impl DriverThread {
                 thread.take_over(&run);
             }
             while let Some(first) = thread.shared.receive() {
-                thread.handle_all(first);
+                thread.handle_all(first, || false);
             }
             thread.end();
         });
@@ -209,7 +212,12 @@ impl DriverThread {
         let mut task = Self::new(Arc::clone(shared), Arc::clone(&tracker));
         tokio::task::spawn_local(guard(async move {
             while let Some(first) = poll_fn(|cx| task.shared.inbox.lock().poll_recv(cx)).await {
-                task.handle_all(first);
+                let began = Instant::now();
+                let is_overdue = || began.elapsed() > LOOP_HELD_MAX;
+                task.handle_all(first, is_overdue);
+                if is_overdue() {
+                    tokio::task::yield_now().await;
+                }
             }
             task.end();
         }));
@@ -230,10 +238,12 @@ impl DriverThread {
         }
     }
 
-    /// Handles a message, and all that have arrived behind it.
-    fn handle_all(&mut self, first: ToDriver) {
+    /// Handles a message, and all that have arrived behind it, as long as there is time.
+    fn handle_all(&mut self, first: ToDriver, is_overdue: impl Fn() -> bool) {
         self.handle(first);
-        while let Some(next) = self.shared.try_receive() {
+        while !is_overdue()
+            && let Some(next) = self.shared.try_receive()
+        {
             self.handle(next);
         }
         // Results that have arrived together are sent together.
