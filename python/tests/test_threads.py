@@ -10,6 +10,7 @@ import subprocess
 import threading
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from itertools import count
 from types import SimpleNamespace
 from typing import Any
@@ -190,6 +191,23 @@ def test_an_answer_has_left_the_process_before_its_thread_continues(host: Host) 
     with host.pipe._writer._lock:  # no other thread can write
         host.pipe.answer(1, {"answer": "done"})
         assert host.has_frame(within_s=0)
+
+
+def test_a_call_of_the_main_thread_takes_no_lock_in_which_a_signal_handler_could_wait(host: Host) -> None:
+    has_lock, has_called = threading.Event(), threading.Event()
+
+    def keep_lock() -> bool:
+        with host.pipe._writer._lock:
+            has_lock.set()
+            return has_called.wait(PATIENCE_S)
+
+    with ThreadPoolExecutor() as pool:
+        kept = pool.submit(keep_lock)
+        has_lock.wait()
+        host.pipe.call({"clock": {}})
+        has_called.set()
+        assert kept.result()
+    assert host.has_frame(within_s=PATIENCE_S)
 
 
 def test_frames_of_all_sizes_and_threads_arrive_whole_and_in_their_order(host: Host) -> None:

@@ -154,7 +154,10 @@ class Pipe:
         refuse_in_workflow("a client")
         frame = _encode({"id": answer.id, "call": call})
         self._calls[answer.id] = answer
-        self._writer.send(frame)
+        if threading.current_thread() is threading.main_thread():
+            self._writer.send_soon(frame)
+        else:
+            self._writer.send(frame)
         if not self.is_open:
             self._fail_calls()
 

@@ -1,14 +1,16 @@
 """`Writer`: writes frames to the host, whole and in their order, and never lets their sender wait for the host.
 
 The sender writes a frame itself, so it has left the process before any other code can block or crash. A thread writes
-only the backlog, for which the pipe has had no room.
+only the backlog: what the pipe has had no room for, and what `send_soon` has got.
 """
 
 import ctypes
 import os
 import select
+import selectors
 import sys
 import threading
+from contextlib import suppress
 from queue import SimpleQueue
 from typing import IO
 
@@ -49,12 +51,18 @@ class Writer:
             # A pipe takes such a frame whole or not at all.
             if is_next and len(frame) <= select.PIPE_BUF and _write(self._descriptor, frame, len(frame)) > 0:
                 return
-            self._backlog += frame
+            self._backlog.extend(frame)
             # In the main thread, Ctrl-C could raise before it is noted how much of the frame is written.
             if is_next and threading.current_thread() is not threading.main_thread():
                 self._write_backlog()
             if self._backlog:
                 self._wake_ups.put(None)
+
+    def send_soon(self, frame: bytes) -> None:
+        """Takes no lock, so a signal handler that interrupts this can make a call of its own, and wait for it."""
+        if self._is_open:
+            self._backlog.extend(frame)
+            self._wake_ups.put(None)
 
     def close(self) -> None:
         self._is_open = False
@@ -66,25 +74,27 @@ class Writer:
         self._file.close()
 
     def _write_backlog(self) -> None:
-        part = bytes(self._backlog[:_WRITE_BYTES_MAX])
-        written = _write(self._descriptor, part, len(part))
-        del self._backlog[: max(written, 0)]
+        try:
+            with suppress(BlockingIOError):
+                written = os.write(self._descriptor, self._backlog[:_WRITE_BYTES_MAX])
+                del self._backlog[:written]
+        except OSError:
+            self.close()  # the host has ended
 
     def _work(self) -> None:
-        while self._is_open:
-            if not self._backlog:
-                self._wake_ups.get()
-            elif self._wait_for_room():
-                with self._lock:
-                    self._write_backlog()
-            else:
+        try:
+            with selectors.DefaultSelector() as room:
+                room.register(self._descriptor, selectors.EVENT_WRITE)
+                while self._is_open:
+                    if self._backlog:
+                        room.select()
+                    else:
+                        self._wake_ups.get()
+                    with self._lock:
+                        if self._backlog:
+                            self._write_backlog()
+        finally:
+            with self._lock:
                 self._is_open = False
-        with self._lock:
-            self._backlog.clear()
-        self._file.close()
-
-    def _wait_for_room(self) -> bool:
-        """Returns False if the host has ended."""
-        room = select.poll()
-        room.register(self._descriptor, select.POLLOUT)
-        return all(events == select.POLLOUT for _, events in room.poll())
+                self._backlog.clear()
+            self._file.close()  # the host ends, so that no call waits forever
