@@ -63,6 +63,8 @@ export class CallPlaces {
     if (this.#needsLine || typeof name !== "string" || typeof code !== "function") return placeOfCall(callee);
     const { closures } = this.#known;
     const key = `${name} ${code}`;
+    // All bound functions have the same source code.
+    if (key.endsWith("{ [native code] }")) return placeOfCall(callee);
     const place = closures.get(key) ?? placeOfCall(callee);
     if (closures.size < REMEMBERED_MAX) closures.set(key, place);
     return place;
