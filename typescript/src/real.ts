@@ -24,8 +24,8 @@ function findRealFunctions() {
 }
 
 const hrtime = realProcess.hrtime.bigint;
-/** In Deno, that clock begins at 0 in each thread. */
-const ORIGIN_MS = "deno" in realProcess.versions ? performance.timeOrigin : 0;
+/** In Bun and Deno, that clock begins at 0 in each thread. */
+const ORIGIN_MS = "bun" in realProcess.versions || "deno" in realProcess.versions ? performance.timeOrigin : 0;
 
 /** Milliseconds by a clock that never jumps, and that all threads share. */
 export function monotonicMs(): number {

@@ -8,7 +8,7 @@ const PATIENCE_MS = 200;
 const RETRY_BLOCKING_AFTER_MS = 0.1;
 const RETRY_IN_LOOP_AFTER_MS = 10;
 /** The pipes of other runtimes can only be written as streams. */
-const IS_NODE = !("bun" in process.versions || "deno" in process.versions);
+export const CAN_WRITE_DIRECTLY = !("bun" in process.versions || "deno" in process.versions);
 
 const neverNotified = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
 
@@ -25,7 +25,7 @@ export class DirectWriter {
 
   /** Returns whether the bytes have surely left this process. If not, the next call or the event loop sends them. */
   write(bytes: Buffer): boolean {
-    if (IS_NODE) {
+    if (CAN_WRITE_DIRECTLY) {
       this.#unsent.push(bytes);
       return this.#flush();
     }

@@ -7,6 +7,7 @@ import { withDetails } from "../failures.ts";
 import { report, warnOnce } from "../log.ts";
 import { clearTimeout, setTimeout } from "../real.ts";
 import { WatchdogThread } from "../thread/watchdog-thread.ts";
+import { CAN_WRITE_DIRECTLY } from "./direct-writer.ts";
 import { findHost } from "./find.ts";
 import { HostProcess, type Listener, obstacleOf } from "./process.ts";
 import { type Answer, FEATURES, type Frame, type HostCalls, PROTOCOL } from "./protocol.ts";
@@ -44,6 +45,8 @@ export class Pipe {
   readonly thread: WatchdogThread | undefined;
   readonly #process: HostProcess;
   readonly #calls = new Map<number, OpenCall>();
+  /** Sends all frames in a runtime such as Bun, whose pipes need the event loop. */
+  #relay: WatchdogThread | undefined;
   #lastId = 0;
   /** `close` holds the process until the host has ended, even if the last call ends earlier. */
   #isClosing = false;
@@ -124,6 +127,7 @@ export class Pipe {
     const how = await Promise.race([thread.connect(channel), this.ended]);
     this.#process.hold(false);
     if (how) throw new HostError(`the host ${this.path} ${how}`);
+    if (!CAN_WRITE_DIRECTLY) this.#relay = thread;
   }
 
   /** Calls the host. If `signal` is aborted, the host stops working on the call, and it is rejected with the reason. */
@@ -154,9 +158,9 @@ export class Pipe {
 
   answer(id: number, answer: Answer): void {
     const json = frameText({ id, ...answer });
-    if (!this.thread) this.#process.sendSoon(json);
+    if (!this.thread || this.#relay) this.#send(json);
     // The host keeps the answer that it gets first.
-    else if (!this.#process.sendNow(json)) this.thread.sendCopy(json);
+    else if (!this.#process.sendNow(json)) this.thread.send(json);
   }
 
   /** Ends the host like a killed worker, and returns when it has ended. */
@@ -171,7 +175,8 @@ export class Pipe {
 
   /** Where functions are executed, the next one may block or end the process. */
   #send(json: string): void {
-    if (this.thread) this.#process.sendNow(json);
+    if (this.#relay) this.#relay.send(json);
+    else if (this.thread) this.#process.sendNow(json);
     else this.#process.sendSoon(json);
   }
 

@@ -56,11 +56,12 @@ function send(frame: object): void {
 
 function onFrames(frames: Frame[]): void {
   const passed: Frame[] = [];
-  for (const { id, call, answer } of frames) {
+  for (const frame of frames) {
+    const { id, call, answer } = frame;
     if (call?.renew) watchdog.leases.renew(call.renew.attempt, clock.toLocal(call.renew.lease_end_ms));
     if (call?.ping) send({ id, answer: { blocked_ms: watchdog.blockedMs } satisfies wire.Pong });
-    else if (call) passed.push({ call });
     else if (id === CLOCK_CALL) onClock(answer as number);
+    else passed.push(frame);
   }
   if (passed.length > 0) post(passed);
 }

@@ -64,7 +64,8 @@ export class WatchdogThread {
       slots: this.#slots,
       turn: memoryFor(1),
       nativeCall,
-      canInspect: isMainThread,
+      // In Bun, the inspector would end the thread.
+      canInspect: isMainThread && !("bun" in process.versions),
       statFile: statFileOfThisThread(),
     };
     // Without options and variables of Node, the thread runs none of the loaders and agents of the program.
@@ -101,8 +102,8 @@ export class WatchdogThread {
     }
   }
 
-  /** Sends an answer over the channel of the watchdog, which does not need the event loop of this thread. */
-  sendCopy(json: string): void {
+  /** Sends a frame over the channel of the watchdog, which does not need the event loop of this thread. */
+  send(json: string): void {
     this.#post({ json });
   }
 
