@@ -161,8 +161,7 @@ class SupervisedWorker implements Worker {
       } catch (error) {
         if (this.#waitsForCluster && error instanceof ClientError && error.kind === "unavailable") {
           log.warn(`the worker at ${this.#place} tries again: ${error.message}`);
-        } else if (error instanceof HostError && this.#guest && !this.#isLeaving) {
-          // Only a host that has worked once is worth another try.
+        } else if (error instanceof HostError && this.#isWorthAnotherHost(error) && !this.#isLeaving) {
           log.warn(`${error.message.split(";")[0]}, so the worker at ${this.#place} starts another one`);
         } else {
           throw error;
@@ -171,6 +170,11 @@ class SupervisedWorker implements Worker {
       await new Promise((resolve) => setTimeout(resolve, RESTART_AFTER_MS));
       if (this.#isLeaving) return;
     }
+  }
+
+  /** A host has worked before, or the first one was killed after its greeting, while the watchdog was starting. */
+  #isWorthAnotherHost(error: HostError): boolean {
+    return this.#guest !== undefined || error.message.includes("has ended with SIGKILL");
   }
 
   async #serveWithOneHost(): Promise<void> {
