@@ -6,11 +6,13 @@
 //!
 //! The functions of a guest run in another process, and cannot block the thread. So a host uses its loop instead.
 
+mod drives;
+mod to_nodes;
+
 use std::{
     future::poll_fn,
     mem,
     panic::{AssertUnwindSafe, catch_unwind},
-    rc::Rc,
     sync::{Arc, atomic::AtomicI64},
     time::{Duration, Instant, SystemTime},
 };
@@ -27,21 +29,14 @@ use super::{
     assignment::Assignment,
     driver::{Actions, Driver, DriverState, Outbox},
     executor::Executor,
-    function_watchdog::{self, FunctionWatchdog, PollTracker, TrackedFunction},
+    function_watchdog::{self, FunctionWatchdog, PollTracker},
     messages::{ByRun, LeftSteps, NodeSender, RunKey, ToDriver, ToNode},
     metrics::RunMetrics,
     registry::Registry,
-    stream_message::StreamMessage,
     stuck::{end_after_panic, guard},
     suspended_runs::SuspendedRuns,
-    undecodable,
 };
-use crate::{
-    codec::Payloads,
-    cx::WorkflowState,
-    notice::{self, LastingProblem},
-    protocol::Protocols,
-};
+use crate::{codec::Payloads, notice::LastingProblem, protocol::Protocols};
 
 /// After this time, drivers let the loop of a host read and write frames, even if more messages wait.
 const LOOP_HELD_MAX: Duration = Duration::from_millis(5);
@@ -375,179 +370,10 @@ impl DriverThread {
         }
     }
 
-    fn drive(&mut self, partition: u32, mut drive: v1::Drive) {
-        let key = RunKey::new(partition, drive.run.clone());
-        let known = self.driven.get(&key);
-        match known.filter(|driver| driver.fence() == drive.fence) {
-            Some(driver) if driver.needs_journal() => {}
-            Some(_) => return, // a repetition
-            None => {
-                self.drop_run(&key); // its older lease has ended, but the message about that was lost
-                if self.return_again(&key, &drive) {
-                    return;
-                }
-                if self.shared.shutting_down.is_cancelled() {
-                    return self.refuse(&key, drive.fence);
-                }
-            }
-        }
-        let decoded = self.with_codec(&key, |payloads| payloads.decode_drive(&mut drive));
-        if let Err(reason) = decoded {
-            // The parts after this one must not be joined with those before it.
-            self.shared.incomplete.lock().remove(&key);
-            self.shared.end_drive(partition, drive.fence);
-            let answer = undecodable::answer_to(drive, &reason);
-            return self.send_encoded(partition, Arc::new(answer));
-        }
-        let Some(drive) = self.complete(&key, drive) else {
-            return;
-        };
-        let suspended = self.suspended.remove(&key);
-        let suspended =
-            suspended.filter(|driver| drive.first_seq > 0 && driver.rows_seen() == drive.first_seq);
-        if drive.first_seq > 0 && suspended.is_none() {
-            return self.request_journal(&key, drive.fence);
-        }
-        let recovering = self.remove(&key);
-        let Some(mut driver) = suspended.or_else(|| self.new_driver(&key, &drive)) else {
-            return self.refuse(&key, drive.fence);
-        };
-        if let Some(recovering) = recovering {
-            driver.take_over(*recovering);
-        }
-        driver.set_protocol(self.shared.protocols.of(partition));
-        driver.leave(*self.shared.left_steps.lock());
-        driver.share_slots(&self.shared.free_slots);
-        driver.is_traced = self.shared.spans.is_some();
-        // The outbox has to be shared first, because the function may block this thread.
-        let outbox = driver.outbox();
-        self.shared.outboxes.lock().insert(key.clone(), outbox);
-        let actions = driver.drive(drive);
-        self.driven.insert(key.clone(), driver);
-        self.perform(key, actions);
-    }
-
-    /// Joins the parts of a journal. None: more parts follow. If the stream was lost in between, the next drive
-    /// replaces the first parts.
-    fn complete(&self, key: &RunKey, drive: v1::Drive) -> Option<v1::Drive> {
-        let mut incomplete = self.shared.incomplete.lock();
-        let joined = match incomplete.remove(key) {
-            Some(mut first) if first.fence == drive.fence && is_next_part(&first, &drive) => {
-                first.rows.extend(drive.rows);
-                first.more = drive.more;
-                first
-            }
-            _ => drive,
-        };
-        if joined.more {
-            incomplete.insert(key.clone(), joined);
-            return None;
-        }
-        Some(joined)
-    }
-
-    /// Creates a driver that executes the function from its start. None: this worker has not registered the workflow.
-    fn new_driver(&self, key: &RunKey, drive: &v1::Drive) -> Option<Box<Driver>> {
-        let registry = Arc::clone(&self.shared.registry);
-        let workflow = registry
-            .workflows
-            .get(&(drive.workflow.clone(), drive.version))?;
-        let call = Arc::clone(&workflow.call);
-        let (queue, clock) = (registry.queue.clone(), registry.clock.clone());
-        let find_step_body = Box::new(move |step: &str, input| registry.step_body(step, input));
-        let state = WorkflowState::new(drive.run.clone(), queue, find_step_body);
-        let tracker = Arc::clone(&self.tracker);
-        let payloads = self.shared.executor.payloads().clone();
-        let mut state = state.with_clock(clock).with_payloads(payloads);
-        if self.shared.registry.guest.is_some() {
-            let (shared, run) = (Arc::clone(&self.shared), key.clone());
-            state.keep_lease = Some(Arc::new(move || shared.keep_lease(&run)));
-            let (executor, key) = (self.shared.executor.clone(), key.clone());
-            let wake = move || executor.send_to_driver(ToDriver::Turned(key.clone()));
-            state.wake_driver = Some(Arc::new(wake));
-        }
-        let state = Rc::new(state.with_stopwatch(move |change| tracker.control(change)));
-        let future = call(Rc::clone(&state), drive.input.clone());
-        let tracked = TrackedFunction::new(future, key.clone(), Arc::clone(&self.tracker));
-        Some(Box::new(Driver::new(state, Box::pin(tracked))))
-    }
-
     /// Removes a run that is not driven any more.
     fn remove(&mut self, key: &RunKey) -> Option<Box<Driver>> {
         self.shared.outboxes.lock().remove(key);
         self.driven.remove(key)
-    }
-
-    fn request_journal(&self, key: &RunKey, fence: u64) {
-        let run = key.run.clone();
-        let request = ToNode::NeedJournal(v1::NeedJournal { run, fence });
-        self.shared.nodes.send(key.partition, request);
-    }
-
-    /// Returns a run that this worker has not begun to drive.
-    fn refuse(&self, key: &RunKey, fence: u64) {
-        self.shared.end_drive(key.partition, fence);
-        self.return_run(key, fence, DriverState::Left);
-    }
-
-    /// Returns a run once more if the node sends it again under the same lease, because the first message was lost. This
-    /// worker has dropped the results of its steps, and would execute them again.
-    fn return_again(&self, key: &RunKey, drive: &v1::Drive) -> bool {
-        let mut returned = self.shared.returned.lock();
-        if returned.get(key) != Some(&drive.fence) {
-            returned.remove(key); // the run has another lease
-            return false;
-        }
-        drop(returned);
-        if !drive.more {
-            self.shared.end_drive(key.partition, drive.fence);
-            self.return_run(key, drive.fence, DriverState::Returned);
-        }
-        true
-    }
-
-    /// Returns the lease of a run to the node. Its driver is in this state.
-    fn return_run(&self, key: &RunKey, fence: u64, state: DriverState) {
-        let run = v1::HeldRun {
-            run: key.run.clone(),
-            fence,
-            delivery: 0,
-        };
-        let returned = v1::Return {
-            runs: vec![run],
-            unbegun: state == DriverState::Left,
-            ..v1::Return::default()
-        };
-        self.shared.send(key.partition, Message::Return(returned));
-    }
-
-    fn send_advance(&mut self, key: &RunKey, advance: Option<Arc<v1::Advance>>) {
-        let Some(advance) = advance else {
-            return;
-        };
-        if advance.protocol > self.shared.protocols.of(key.partition) {
-            if self.outdated.is_due("") {
-                notice::warning(&format!(
-                    "run {} waits, because some nodes of the cluster have an older release, which does not support what it requests",
-                    key.run
-                ));
-            }
-            return; // `resend` sends it after the worker has attached with a newer protocol
-        }
-        self.encode_and_send(key, advance);
-    }
-
-    fn encode_and_send(&self, key: &RunKey, mut advance: Arc<v1::Advance>) {
-        if self.shared.executor.payloads().has_codec() {
-            let copy = Arc::make_mut(&mut advance); // the outbox keeps the plain payloads
-            self.with_codec(key, |payloads| payloads.encode_advance(copy));
-        }
-        self.send_encoded(key.partition, advance);
-    }
-
-    fn send_encoded(&self, partition: u32, advance: Arc<v1::Advance>) {
-        let message = ToNode::Message(StreamMessage::Advance(advance));
-        self.shared.nodes.send(partition, message);
     }
 
     fn decode_rows(&self, key: &RunKey, rows: &mut [v1::JournalRow]) {
@@ -633,19 +459,6 @@ impl DriverThread {
         }
     }
 
-    fn resend(&self, partition: u32) {
-        let protocol = self.shared.protocols.of(partition);
-        for (key, driver) in &self.driven {
-            if key.partition == partition
-                && let Some(mut advance) = driver.unanswered()
-                && advance.protocol <= protocol
-            {
-                advance.free_slots = 0; // other steps may use them by now
-                self.encode_and_send(key, Arc::new(advance));
-            }
-        }
-    }
-
     fn end_session(&mut self, partition: u32) {
         self.shared
             .incomplete
@@ -667,12 +480,6 @@ impl DriverThread {
             }
         }
     }
-}
-
-/// Whether a message continues a journal, and does not begin it again. If the first row is large, the first message has
-/// only the input.
-fn is_next_part(first: &v1::Drive, next: &v1::Drive) -> bool {
-    next.first_seq > first.first_seq || (first.rows.is_empty() && next.input.is_empty())
 }
 
 #[cfg(test)]
