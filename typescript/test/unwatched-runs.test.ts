@@ -1,4 +1,4 @@
-// After its first runs, a worker takes no stack trace for an operation, and its messages still name the line.
+// After its first runs, a worker watches a workflow less closely, and its messages still name the line.
 
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
@@ -22,17 +22,6 @@ async function unwatched(name: string, code: (cx: Cx) => Promise<unknown>) {
   return () => node.client.start(flow, `${name}-${++runs}`, true);
 }
 
-test("an operation takes no stack trace", async (t) => {
-  const start = await unwatched("plain", async (cx) => {
-    cx.now();
-    return (await cx.step(echo, 1)) + (await cx.run("inline", () => 2));
-  });
-  await (await start()).result();
-  const traces = t.mock.method(Error, "captureStackTrace");
-  assert.equal(await (await start()).result(), "3");
-  assert.equal(traces.mock.callCount(), 0);
-});
-
 test("a quarantine names the line, whether the package or the host has refused the call", async () => {
   const mistakes: Record<string, (cx: Cx) => Promise<unknown>> = {
     NaN: (cx) => cx.step(echo, Number.NaN),
@@ -45,13 +34,10 @@ test("a quarantine names the line, whether the package or the host has refused t
   await Promise.all(Object.entries(mistakes).map(quarantine));
 });
 
-test("a warning about an earlier call names its workflow, and in the next run its line", async () => {
+test("a warning about an earlier call names its line", async () => {
   const start = await unwatched("forgets", async (cx) => void cx.step(echo, 7));
-  const warning = (pattern: RegExp) => until(() => lines.find((line) => pattern.test(line)));
   await start();
-  assertNames(await warning(/awaiting echo at a call/), "in the function at PLACE", "workflow(name");
-  await start();
-  assertNames(await warning(/awaiting echo at \//), "echo at PLACE", "echo, 7");
+  assertNames(await until(() => lines.find((line) => /awaiting echo at/.test(line))), "echo at PLACE", "echo, 7");
 });
 
 test("a function reads the same errors of withdrawals as a watched one, so that its replay fits", async () => {
@@ -72,4 +58,5 @@ test("a function reads the same errors of withdrawals as a watched one, so that 
   await node.serve({ workflows: [watched], steps: [echo] });
   const run = await (await unwatched("withdraws", withdraws))();
   assert.equal(await run.result({ unlessHeld: true }), await node.client.execute(watched, "watched"));
+  assert.equal((await run.result()).match(/ at \S+:\d+ was withdrawn at /g)?.length, 3);
 });

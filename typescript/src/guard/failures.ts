@@ -88,7 +88,6 @@ function warnOfUnawaited(owner: WorkflowFunction): void {
   );
   for (const failure of failures.slice(0, WARNINGS_MAX)) {
     const place = isError(failure) ? owner.placesOfFailures?.get(failure) : undefined;
-    if (place) owner.places.noteMessage(place);
     log.warn(`the workflow function has ended without awaiting a failure: ${describe(failure, place)}`);
   }
 }

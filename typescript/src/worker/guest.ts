@@ -76,7 +76,7 @@ export class Guest {
 
   #answerTurn(
     id: number,
-    { broken, thrown, hasHadEffect, places }: WorkflowFunction,
+    { broken, thrown, hasHadEffect }: WorkflowFunction,
     actions: wire.Request[],
     ahead?: wire.GuessedTurn[],
   ): void {
@@ -90,9 +90,8 @@ export class Guest {
       if (broken) answerBroken(broken);
       else this.pipe.answer(id, { answer: ahead ? { actions, ahead } : actions });
     } catch (error) {
-      const lines = [...new Set(actions.map(({ at }) => at))].join(", ");
-      places.noteMessage(lines);
-      answerBroken(`an option is wrong: ${error} (${lines})`);
+      const places = [...new Set(actions.map(({ at }) => at))].join(", ");
+      answerBroken(`an option is wrong: ${error} (${places})`);
     }
   }
 

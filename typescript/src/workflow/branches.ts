@@ -19,13 +19,13 @@ export interface Ends<T> {
   ended: Map<number, Settled<T>>;
 }
 
-export function checkRules(rules: BranchOptions, branches: number, findPlace: () => string): void {
+export function checkRules(rules: BranchOptions, branches: number, at: string): void {
   const { maxInFlight, enough, tolerate, ...rest } = rules;
   refuseUnknown("cx.branches", rest);
   count("enough", enough);
   bound("tolerate", tolerate);
   if (bound("maxInFlight", maxInFlight) === 0 && branches > 0) {
-    warnOnce(`maxInFlight is 0 at ${findPlace()}, which counts as 1; use at least 1`);
+    warnOnce(`maxInFlight is 0 at ${at}, which counts as 1; use at least 1`);
   }
 }
 

@@ -15,7 +15,6 @@ import { currentPlace, describe, textOf } from "../places.ts";
 import { setImmediate } from "../real.ts";
 import type { WatchdogThread } from "../thread/watchdog-thread.ts";
 import { BadValue } from "../values/index.ts";
-import { CallPlaces } from "./call-places.ts";
 import { type Invocation, prepare } from "./invocation.ts";
 import { LookAhead } from "./look-ahead.ts";
 import type { Closure, OpenOperation } from "./operation.ts";
@@ -47,7 +46,6 @@ export interface Surroundings {
 export class WorkflowFunction {
   readonly start: wire.EventStart;
   readonly surroundings: Surroundings;
-  readonly places: CallPlaces;
   readonly open = new Map<number, OpenOperation>();
   readonly openByPromise = new Map<Promise<unknown>, OpenOperation>();
   /** The open waits and receives, which are among `open`. */
@@ -93,7 +91,6 @@ export class WorkflowFunction {
   constructor(start: wire.EventStart, surroundings: Surroundings) {
     this.start = start;
     this.surroundings = surroundings;
-    this.places = new CallPlaces(this);
   }
 
   /** The place of its latest action, or else that of its definition. */
@@ -161,7 +158,6 @@ export class WorkflowFunction {
     this.recorded = recorded;
     this.nowMs = now_ms;
     this.isSilent = recorded > 0 || this.start.is_check;
-    if (this.isSilent) this.places.noteReplay();
     if (values) this.#values = new Map(Object.entries(values).map(([name, list]) => [name, list.toReversed()]));
     this.#warnOfChangedState();
     if (event.start) void this.#execute();
@@ -210,7 +206,6 @@ export class WorkflowFunction {
     const work = [...this.open.values()].find(isWork);
     if (!work || this.isSilent) return;
     const what = `${work.what} at ${work.at}, which may not run or finish`;
-    this.places.noteMessage(what);
     warnOnce(`workflow ${this.start.workflow} has returned without awaiting ${what}; await it, or withdraw it`);
     // An earlier step may only have lost a `Promise.race`.
     for (const lost of [...this.open.values()].filter(isWork)) {
@@ -295,9 +290,7 @@ export class WorkflowFunction {
     if (open.length === 0) return false;
     this.request({ withdraw: { ops: open.map(({ op }) => op) } }, at);
     for (const operation of open) {
-      // The function can read this message, and only a branch has the line of the operation in every execution.
-      const what = operation.scope.parent ? `${operation.what} at ${operation.at}` : operation.what;
-      this.#abandon(operation, new Withdrawn(`${what} was withdrawn at ${at}`));
+      this.#abandon(operation, new Withdrawn(`${operation.what} at ${operation.at} was withdrawn at ${at}`));
     }
     return true;
   }
@@ -349,7 +342,6 @@ export class WorkflowFunction {
 
   /** Gives the run a warning about a mistake that does not stop it. The host writes it to the log. */
   warn(what: string, why: string): void {
-    this.places.noteMessage(why);
     this.#notify({ warn: { left_out: what, reason: why } });
   }
 
@@ -396,7 +388,6 @@ export class WorkflowFunction {
     this.isOver = true;
     this.broken = why.toWellFormed();
     this.thrown = error;
-    this.places.noteMessage(why);
     // A guessed event may be wrong. If it is not, the function throws again in the replay without guesses.
     if (error !== undefined && !this.lookAhead.isGuessing) {
       report("error", `the workflow function of run ${this.start.run} has thrown`, { error });
@@ -418,7 +409,6 @@ export class WorkflowFunction {
 
   /** Forgets the promises of the function, so it never continues, and no `finally` block runs. */
   drop(): void {
-    if (!this.isOver) this.places.noteDropBeforeEnd();
     this.isOver = true;
     this.open.clear();
     this.openByPromise.clear();

@@ -54,7 +54,7 @@ export function checked<T>(owner: WorkflowFunction, at: string, check: () => T):
     return check();
   } catch (error) {
     const isOurs = error instanceof BadValue || error instanceof TypeError;
-    owner.breakWith(isOurs ? `${error.message} (${owner.places.exact(at)})` : describe(error));
+    owner.breakWith(isOurs ? `${error.message} (${at})` : describe(error));
     return undefined;
   }
 }
@@ -120,9 +120,7 @@ function refuseSecondTaker(owner: WorkflowFunction, scope: Scope, at: string, na
     const name = earlier.takes?.names.find((one) => names.includes(one));
     if (name === undefined || earlier.turn === owner.turns || !scope.isWithin(earlier.scope)) continue;
     const advice = "use the option timeout or cx.race instead of Promise.race, or set the option alongside";
-    owner.breakWith(
-      `at ${owner.places.exact(at)} it waits for ${name}, but the wait at ${earlier.at} is still open; ${advice}`,
-    );
+    owner.breakWith(`at ${at} it waits for ${name}, but the wait at ${earlier.at} is still open; ${advice}`);
     return;
   }
 }

@@ -135,7 +135,7 @@ function mapFields(
   const inputs = Array.from(items, (item, position) =>
     encodeInput(step, item, COMPARED, `item [${position}] of step ${step.name}`),
   );
-  checkRules({ maxInFlight, enough, tolerate }, inputs.length, () => owner.places.exact(at));
+  checkRules({ maxInFlight, enough, tolerate }, inputs.length, at);
   return {
     name: step.name,
     items: inputs,

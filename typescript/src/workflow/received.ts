@@ -4,7 +4,7 @@ import type { RequestType } from "../definitions/names.ts";
 import { Fail } from "../errors.ts";
 import { fieldsOf } from "../failures.ts";
 import type * as wire from "../host/wire.ts";
-import { textOf } from "../places.ts";
+import { placeOfCall, textOf } from "../places.ts";
 import { BadValue, encode } from "../values/index.ts";
 import type { WorkflowFunction } from "./function.ts";
 
@@ -64,14 +64,13 @@ export function received<In, Reply>(
 
   function answer(at: string, action: wire.Action): void {
     if (!owner.admits(at)) return;
-    if (isAnswered)
-      owner.breakWith(`at ${owner.places.exact(at)} it answers request ${name} with the ID ${id} a second time`);
+    if (isAnswered) owner.breakWith(`at ${at} it answers request ${name} with the ID ${id} a second time`);
     else owner.request(action, at);
     isAnswered = true;
   }
 
   function reply(value: Reply): Reply {
-    const at = owner.places.of(reply);
+    const at = placeOfCall(reply);
     try {
       answer(at, { reply: { name, id, value: encode(`the reply to request ${name}`, value, type.reply) } });
     } catch (error) {
@@ -82,7 +81,7 @@ export function received<In, Reply>(
   }
 
   function refuse(code: string, message = "", options?: { details?: unknown }): void {
-    answer(owner.places.of(refuse), { refuse: { name, id, ...fieldsOf(new Fail(code, textOf(message), options)) } });
+    answer(placeOfCall(refuse), { refuse: { name, id, ...fieldsOf(new Fail(code, textOf(message), options)) } });
   }
 
   const is = ((other: RequestType) => other.name === name) as Received<In, Reply>["is"];

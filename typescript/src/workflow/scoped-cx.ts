@@ -21,7 +21,7 @@ import {
   required,
   type WaitOptions,
 } from "../options.ts";
-import { type Callee, placeOfCall, textOf } from "../places.ts";
+import { placeOfCall, textOf } from "../places.ts";
 import { never } from "../promises.ts";
 import type { Attempt } from "../step/attempt.ts";
 import { readLike, readWithSchema } from "../values/fields.ts";
@@ -73,7 +73,7 @@ export class ScopedCx implements Cx {
   }
 
   readonly step = <In, Out>(step: Step<In, Out>, input?: unknown, options?: plans.AnyCallOptions): Operation<Out> => {
-    return this.#begin(this.#placeOf(this.step), () => plans.planStep(this.#owner, step, input, options, "registered"));
+    return this.#begin(placeOfCall(this.step), () => plans.planStep(this.#owner, step, input, options, "registered"));
   };
 
   readonly run = <Out, In>(
@@ -81,7 +81,7 @@ export class ScopedCx implements Cx {
     code: (attempt: Attempt) => Out | PromiseLike<Out>,
     options: RunOptions<In, Out> = {},
   ): Operation<Out> => {
-    const place = this.#scope.parent ? placeOfCall(this.run) : this.#owner.places.ofClosure(this.run, name, code);
+    const place = placeOfCall(this.run);
     return this.#begin(place, () => {
       checkName(name);
       if (typeof code !== "function") throw new TypeError("cx.run needs a function; write cx.run(name, () => …)");
@@ -100,7 +100,7 @@ export class ScopedCx implements Cx {
   };
 
   readonly map = <In, Out>(step: Step<In, Out>, items: Iterable<In>, options?: MapOptions): Operation<Out[]> => {
-    const at = this.#placeOf(this.map);
+    const at = placeOfCall(this.map);
     return this.#begin(at, () => plans.planMap(this.#owner, step, items, options, at));
   };
 
@@ -109,7 +109,7 @@ export class ScopedCx implements Cx {
     items: Iterable<In>,
     options?: MapOptions,
   ): Operation<Settled<Out, StepFailed>[]> => {
-    const at = this.#placeOf(this.mapSettled);
+    const at = placeOfCall(this.mapSettled);
     return this.#begin(at, () => plans.planSettledMap(this.#owner, step, items, options, at));
   };
 
@@ -118,7 +118,7 @@ export class ScopedCx implements Cx {
     input?: unknown,
     options: ChildOptions = {},
   ): Operation<Out> => {
-    return this.#begin(this.#placeOf(this.child), () => plans.planChild(workflow, input, options, "child"));
+    return this.#begin(placeOfCall(this.child), () => plans.planChild(workflow, input, options, "child"));
   };
 
   readonly detach = <In>(
@@ -126,11 +126,11 @@ export class ScopedCx implements Cx {
     input?: unknown,
     options: DetachOptions = {},
   ): Operation<string> => {
-    return this.#begin(this.#placeOf(this.detach), () => plans.planChild(workflow, input, options, "detach"));
+    return this.#begin(placeOfCall(this.detach), () => plans.planChild(workflow, input, options, "detach"));
   };
 
   readonly wait = <T>(signal: Signal<T>, options: WaitOptions = {}): Operation<T> => {
-    return this.#begin(this.#placeOf(this.wait), () => {
+    return this.#begin(placeOfCall(this.wait), () => {
       const plan = plans.planWait(signal, options, undefined);
       // The journal has an entry for each wait, with or without a token.
       this.#owner.takeValue(signal.name);
@@ -140,7 +140,7 @@ export class ScopedCx implements Cx {
 
   readonly openWait = <T>(signal: Signal<T>, options: WaitOptions = {}): OpenWait<T> => {
     let token = "";
-    const wait = this.#begin(this.#placeOf(this.openWait), () => {
+    const wait = this.#begin(placeOfCall(this.openWait), () => {
       checkKind(signal, "signal", "cx.openWait");
       token = this.#owner.takeValue(signal.name) ?? unchecked(() => randomBytes(16).toString("hex"));
       return plans.planWait(signal, options, token);
@@ -153,7 +153,7 @@ export class ScopedCx implements Cx {
     options: ReceiveOptions = {},
   ): Operation<ReceivedOf<Types>> => {
     const list = (Array.isArray(types) ? types : [types]) as readonly RequestType[];
-    return this.#begin(this.#placeOf(this.receive), () => plans.planReceive(this.#owner, list, options));
+    return this.#begin(placeOfCall(this.receive), () => plans.planReceive(this.#owner, list, options));
   };
 
   readonly request = <In, Reply>(
@@ -162,12 +162,12 @@ export class ScopedCx implements Cx {
     input?: unknown,
     options: CxRequestOptions = {},
   ): Operation<Reply> => {
-    return this.#begin(this.#placeOf(this.request), () => planRequest(run, type, input, options));
+    return this.#begin(placeOfCall(this.request), () => planRequest(run, type, input, options));
   };
 
   readonly send = (run: Id, type: RequestType, input?: unknown, options: CxSendOptions = {}): void => {
     const owner = this.#owner;
-    const at = this.#placeOf(this.send);
+    const at = placeOfCall(this.send);
     const action = checked(owner, at, () => sendAction(run, type, input, options));
     if (!action || this.#scope.withdrawn) return;
     // What a handler sends is a part of its commit.
@@ -176,7 +176,7 @@ export class ScopedCx implements Cx {
   };
 
   readonly start = (workflow: AnyWorkflow, run: Id, input?: unknown): void => {
-    const at = this.#placeOf(this.start);
+    const at = placeOfCall(this.start);
     checked(this.#owner, at, () => {
       if (!this.#owner.start.entity) throw new TypeError("cx.start is for handlers; a workflow uses cx.detach");
       if (!this.#scope.withdrawn) this.#owner.addAction(startAction(workflow, run, input), at);
@@ -184,7 +184,7 @@ export class ScopedCx implements Cx {
   };
 
   readonly endEntity = (): void => {
-    const at = this.#placeOf(this.endEntity);
+    const at = placeOfCall(this.endEntity);
     checked(this.#owner, at, () => {
       if (!this.#owner.start.entity) throw new TypeError("cx.endEntity is for handlers; a workflow ends by returning");
       if (!this.#scope.withdrawn) this.#owner.addAction({ end_entity: {} }, at);
@@ -192,17 +192,17 @@ export class ScopedCx implements Cx {
   };
 
   readonly signal = <T>(run: Id, signal: Signal<T>, value?: unknown): Operation<void> => {
-    return this.#begin(this.#placeOf(this.signal), () => plans.planSignal(run, signal, value));
+    return this.#begin(placeOfCall(this.signal), () => plans.planSignal(run, signal, value));
   };
 
   readonly sleep = (duration: Duration): Operation<void> => {
-    return this.#begin(this.#placeOf(this.sleep), () =>
+    return this.#begin(placeOfCall(this.sleep), () =>
       plans.plain("sleep", { sleep: { duration_ms: ms(required("the duration of cx.sleep", duration)) } }),
     );
   };
 
   readonly sleepUntil = (time: Date): Operation<void> => {
-    return this.#begin(this.#placeOf(this.sleepUntil), () =>
+    return this.#begin(placeOfCall(this.sleepUntil), () =>
       plans.plain("sleep", { sleep_until: { time_ms: epochMs(required("the time of cx.sleepUntil", time)) } }),
     );
   };
@@ -230,18 +230,18 @@ export class ScopedCx implements Cx {
   };
 
   readonly addUndo = <In>(undo: Step<Undo<In, never>, unknown>, input: In): Operation<void> => {
-    return this.#begin(this.#placeOf(this.addUndo), () => plans.planAddUndo(this.#owner, undo, input));
+    return this.#begin(placeOfCall(this.addUndo), () => plans.planAddUndo(this.#owner, undo, input));
   };
 
   readonly mark = (): Operation<Mark> => {
-    return this.#begin(this.#placeOf(this.mark), () => ({
+    return this.#begin(placeOfCall(this.mark), () => ({
       ...plans.plain("mark", { mark: {} }),
       read: ({ done }) => Number(done),
     }));
   };
 
   readonly undoTo = (mark: Mark): Operation<void> => {
-    return this.#begin(this.#placeOf(this.undoTo), () =>
+    return this.#begin(placeOfCall(this.undoTo), () =>
       plans.plain("undoTo", { undo_to: { mark: required("the mark of cx.undoTo", mark) } }),
     );
   };
@@ -251,14 +251,14 @@ export class ScopedCx implements Cx {
     const name = `patched.${change}`;
     if (!owner.patches.has(change)) {
       const isPatched = owner.mayRecord(name);
-      if (isPatched) owner.record(name, this.#placeOf(this.patched), () => "true");
+      if (isPatched) owner.record(name, placeOfCall(this.patched), () => "true");
       owner.patches.set(change, isPatched);
     }
     return owner.patches.get(change) === true;
   };
 
   readonly fold = <T>(state: T, second?: Schema<T> | FoldOptions, third?: FoldOptions): Promise<never> => {
-    const at = this.#placeOf(this.fold);
+    const at = placeOfCall(this.fold);
     checked(this.#owner, at, () => {
       if (this.#scope.withdrawn) return;
       const [schema, options] = !second || "~standard" in second ? [second, third] : [undefined, second];
@@ -277,21 +277,21 @@ export class ScopedCx implements Cx {
     if (text === null) return (hasInitial ? structuredClone(type.initial) : undefined) as T;
     const { state, unread } = hasInitial ? readLike(parse(text), type.initial) : readWithSchema(parse(text), type);
     if (unread.length > 0) {
-      const at = this.#placeOf(this.folded);
+      const at = placeOfCall(this.folded);
       if (this.#owner.admits(at)) this.#owner.addAction({ unread_fields: { fields: unread } }, at);
     }
     return state as T;
   };
 
   readonly publish = <T>(view: View<T>, value: T): void => {
-    this.#writeOrLeaveOut(this.#placeOf(this.publish), `view.${view?.name}`, () => {
+    this.#writeOrLeaveOut(placeOfCall(this.publish), `view.${view?.name}`, () => {
       checkKind(view, "view", "cx.publish");
       return { publish: { view: view.name, value: encode(`the view ${view.name}`, value, view.schema) } };
     });
   };
 
   readonly emit = <T>(stream: Stream<T>, piece: T): void => {
-    this.#writeOrLeaveOut(this.#placeOf(this.emit), `stream.${stream?.name}`, () => {
+    this.#writeOrLeaveOut(placeOfCall(this.emit), `stream.${stream?.name}`, () => {
       checkKind(stream, "stream", "cx.emit");
       return {
         emit: { stream: stream.name, pieces: [encode(`a piece of stream ${stream.name}`, piece, stream.schema)] },
@@ -300,7 +300,7 @@ export class ScopedCx implements Cx {
   };
 
   readonly setAttribute = (name: string, value: string | number | boolean): void => {
-    this.#writeOrLeaveOut(this.#placeOf(this.setAttribute), `attribute.${name}`, () => {
+    this.#writeOrLeaveOut(placeOfCall(this.setAttribute), `attribute.${name}`, () => {
       const isText = typeof value === "string" && value.isWellFormed();
       if (isText || typeof value === "boolean" || Number.isSafeInteger(value)) return { attribute: { name, value } };
       throw new BadValue("an attribute is a string, a boolean or an integer");
@@ -308,26 +308,24 @@ export class ScopedCx implements Cx {
   };
 
   readonly now = (): Date => {
-    return new Date(Number(this.#owner.record("now", this.#placeOf(this.now), () => String(this.#owner.nowMs))));
+    return new Date(Number(this.#owner.record("now", placeOfCall(this.now), () => String(this.#owner.nowMs))));
   };
 
   readonly random = (): number => {
-    const bits = this.#owner.record("random", this.#placeOf(this.random), () =>
-      String(randomBytes(8).readBigUInt64BE()),
-    );
+    const bits = this.#owner.record("random", placeOfCall(this.random), () => String(randomBytes(8).readBigUInt64BE()));
     return Number(BigInt(bits) >> 11n) / 2 ** 53;
   };
 
   readonly uuid = (): string => {
     const create = () => String(BigInt(`0x${randomUUID().replaceAll("-", "")}`));
-    const digits = BigInt(this.#owner.record("uuid", this.#placeOf(this.uuid), create)).toString(16);
+    const digits = BigInt(this.#owner.record("uuid", placeOfCall(this.uuid), create)).toString(16);
     return digits.padStart(32, "0").replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
   };
 
   readonly scheduledFor = (): ScheduledTime | undefined => {
     const [, iso, date] = TIME_IN_RUN_ID.exec(this.runId) ?? [];
     if (!iso || !date) return undefined;
-    this.#owner.scheduleZone ??= this.#recordZone(this.#placeOf(this.scheduledFor));
+    this.#owner.scheduleZone ??= this.#recordZone(placeOfCall(this.scheduledFor));
     return { time: new Date(iso), date, iso, zone: this.#owner.scheduleZone || undefined };
   };
 
@@ -341,11 +339,6 @@ export class ScopedCx implements Cx {
     const zone = owner.start.schedule_zone ?? "UTC";
     const hasZone = zone !== "UTC" || owner.hasValue("cx.zone");
     return hasZone && owner.mayRecord("zone") ? JSON.parse(owner.record("zone", at, () => JSON.stringify(zone))) : "";
-  }
-
-  /** A branch that loses can read the lines of its operations in their errors. */
-  #placeOf(callee: Callee): string {
-    return this.#scope.parent ? placeOfCall(callee) : this.#owner.places.of(callee);
   }
 
   #begin<T>(at: string, plan: () => Plan<T>): Operation<T> {
@@ -366,7 +359,7 @@ export class ScopedCx implements Cx {
     const branches = checked(this.#owner, at, () => {
       refuseOuterCx(this.#owner, this.#scope);
       const branches = list();
-      checkRules(rules, branches.length, () => at);
+      checkRules(rules, branches.length, at);
       return branches;
     });
     return branches ? new Branches<T>(this.#owner, this.#scope, at).run(branches, rules) : never();
