@@ -91,6 +91,12 @@ function freeze(t: TestContext, pid: number): void {
   t.after(() => existsSync(`/proc/${pid}`) && process.kill(pid, "SIGCONT"));
 }
 
+/** Gives a worker a host with one of the faults of `processes/faulty-host.js`. */
+function withFaultyHost(fault: string): Launch {
+  const host = fileURLToPath(new URL("processes/faulty-host.js", import.meta.url));
+  return { env: { HOLDFAST_HOST: host, REAL_HOST: process.env.HOLDFAST_HOST ?? "", FAULT: fault } };
+}
+
 /** Leaves the main thread of a process about a tenth of a core. */
 function starve(t: TestContext, pid: number): void {
   const core = readFileSync("/proc/self/status", "utf8").match(/Cpus_allowed_list:\s*(\d+)/)?.[1] ?? "0";
@@ -106,6 +112,21 @@ describe("a worker", { concurrency: 3 }, () => {
     assert.deepEqual(await (await worker.run("long")).result(), [1, 1]);
     assertNames(worker.output, "computes\\] this step blocks the event loop at PLACE", "durationMs);");
     assertNames(worker.output, "executes\\] this step blocks the event loop at PLACE", "execSync(");
+  });
+
+  for (const fault of ["is older", "cannot listen", "cannot be reached"]) {
+    test(`warns and keeps its leases without a Unix socket, if its host ${fault}`, async (t) => {
+      const worker = await WorkerProgram.start(t, {}, withFaultyHost(fault));
+      assert.match(worker.output, /steps are slower, because the host has no channel for a watchdog/);
+      assert.deepEqual(await (await worker.run("waiting")).result({ unlessHeld: true }), [1, 1]);
+      process.kill(worker.pid, "SIGTERM");
+      assert.equal(await worker.ended, 0);
+    });
+  }
+
+  test("replaces a first host that is killed during the start", async (t) => {
+    const worker = await WorkerProgram.start(t, {}, withFaultyHost("is killed once"));
+    assert.match(worker.output, /has ended with SIGKILL, so the worker .* starts another one/);
   });
 
   test("goes on if the lease of a step ends before that step could begin", async (t) => {
@@ -272,17 +293,12 @@ test("a host that is missing or is another program is named, and so is a refusal
     return join(node.folder, name);
   };
   const hello = JSON.stringify({ call: { hello: { protocols: [1], version: "0.2.0" } } });
-  const lacksChannel = JSON.stringify({ call: { hello: { protocols: [2], version: "0.4.0" } } });
   const hosts: [path: string, problem: RegExp][] = [
     [join(node.folder, "missing"), /cannot be started \(ENOENT\)/],
     [join(script("file", ""), "below"), /cannot be started \(ENOTDIR\)/],
     [script("talks", "echo hello there; exec cat"), /does not answer as holdfast-host does/],
     [script("ends", "exit 3"), /does not answer as holdfast-host does/],
     [script("old", `printf '\\0\\0\\0\\${hello.length.toString(8)}%s' '${hello}'; exec cat`), /has version 0.2.0/],
-    [
-      script("plain", `printf '\\0\\0\\0\\${lacksChannel.length.toString(8)}%s' '${lacksChannel}'; exec cat`),
-      /no channel for a watchdog/,
-    ],
   ];
   for (const [path, problem] of hosts) {
     process.env.HOLDFAST_HOST = path;

@@ -25,12 +25,8 @@ export class DirectWriter {
 
   /** Returns whether the bytes have surely left this process. If not, the next call or the event loop sends them. */
   write(bytes: Buffer): boolean {
-    if (CAN_WRITE_DIRECTLY) {
-      this.#unsent.push(bytes);
-      return this.#flush();
-    }
-    this.#pipe.write(bytes);
-    return false;
+    this.#unsent.push(bytes);
+    return this.#flush();
   }
 
   #flush(): boolean {

@@ -9,7 +9,7 @@ import { clearTimeout, setTimeout } from "../real.ts";
 import { WatchdogThread } from "../thread/watchdog-thread.ts";
 import { CAN_WRITE_DIRECTLY } from "./direct-writer.ts";
 import { findHost } from "./find.ts";
-import { HostProcess, type Listener, obstacleOf } from "./process.ts";
+import { HostProcess, type Listener, obstacleOf, type Transport } from "./process.ts";
 import { type Answer, FEATURES, type Frame, type HostCalls, PROTOCOL } from "./protocol.ts";
 import type * as wire from "./wire.ts";
 
@@ -32,6 +32,9 @@ interface OpenCall {
   reject(error: unknown): void;
 }
 
+/** The watchdog cannot have a channel of its own, as in a sandbox without Unix sockets. */
+class NoChannel extends Error {}
+
 export class Pipe {
   readonly options: PipeOptions;
   readonly path: string;
@@ -43,18 +46,28 @@ export class Pipe {
   version = "";
   /** The thread of a host that executes functions. */
   readonly thread: WatchdogThread | undefined;
-  readonly #process: HostProcess;
+  readonly #process: Transport;
   readonly #calls = new Map<number, OpenCall>();
-  /** Sends all frames in a runtime such as Bun, whose pipes need the event loop. */
-  #relay: WatchdogThread | undefined;
+  /** Whether all frames pass through the thread. */
+  readonly #isRelayed: boolean;
   #lastId = 0;
   /** `close` holds the process until the host has ended, even if the last call ends earlier. */
   #isClosing = false;
 
   /** Starts a host, and agrees with it on the protocol. */
   static async open(options: PipeOptions): Promise<Pipe> {
+    try {
+      return await Pipe.#open(options, { isRelayed: !CAN_WRITE_DIRECTLY });
+    } catch (error) {
+      if (!(error instanceof NoChannel)) throw error;
+      warnOnce(`steps are slower, because the host has no channel for a watchdog: ${error.message}`);
+      return await Pipe.#open(options, { isRelayed: true });
+    }
+  }
+
+  static async #open(options: PipeOptions, { isRelayed }: { isRelayed: boolean }): Promise<Pipe> {
     // The callbacks of the pipe would otherwise belong to the attempt that has opened it.
-    const pipe = context.attempts.exit(() => new Pipe(options));
+    const pipe = context.attempts.exit(() => new Pipe(options, isRelayed));
     // With one timer, a program that blocks for this long would kill a host whose greeting waits in the pipe.
     let timer = setTimeout(() => {
       timer = setTimeout(() => pipe.#process.kill(), HELLO_WITHIN_MS / 2);
@@ -70,13 +83,14 @@ export class Pipe {
     return pipe;
   }
 
-  private constructor(options: PipeOptions) {
+  private constructor(options: PipeOptions, isRelayed: boolean) {
     refuseInWorkflow("a client");
     const program = findHost();
     const obstacle = obstacleOf(program);
     if (obstacle) throw new HostError(`the host ${program.path} ${obstacle}; ${ADVICE}`);
     let onEnd: Listener["onEnd"] = () => {};
     this.options = options;
+    this.#isRelayed = isRelayed;
     this.path = program.path;
     this.ended = new Promise((resolve) => {
       onEnd = (how) => {
@@ -91,7 +105,8 @@ export class Pipe {
     const onFailure = (how: string) => this.#process.kill(how);
     this.thread = options.hasThread ? new WatchdogThread({ onFrames, onFailure }) : undefined;
     try {
-      this.#process = new HostProcess(program, { onFrames, onEnd });
+      this.#process =
+        this.thread && isRelayed ? this.thread.relay(program, onEnd) : new HostProcess(program, { onFrames, onEnd });
     } catch (error) {
       this.thread?.endWhenIdle();
       throw new HostError(`the host ${program.path} cannot be started (${error}); ${ADVICE}`);
@@ -113,21 +128,27 @@ export class Pipe {
     }
     this.version = hello.version;
     const features = hello.features?.filter((feature) => FEATURES.includes(feature));
-    if (this.thread && !features?.includes("watchdog")) {
-      const problem = `has version ${hello.version}, which has no channel for a watchdog`;
-      throw new HostError(`the host ${this.path} ${problem}; ${ADVICE}`);
+    if (this.thread && !this.#isRelayed && !features?.includes("watchdog")) {
+      throw new NoChannel(`it has version ${hello.version}; ${ADVICE}`);
     }
     await this.call({ hello: { protocol: PROTOCOL, features } });
     if (this.thread) await this.#connectWatchdog(this.thread);
   }
 
   async #connectWatchdog(thread: WatchdogThread): Promise<void> {
-    const channel = await this.call<wire.WatchdogChannel>({ watchdog: {} });
+    const channel = this.#isRelayed ? undefined : await this.#requestChannel();
     this.#process.hold(true);
-    const how = await Promise.race([thread.connect(channel), this.ended]);
+    const problem = await Promise.race([thread.connect(channel), this.ended]);
     this.#process.hold(false);
-    if (how) throw new HostError(`the host ${this.path} ${how}`);
-    if (!CAN_WRITE_DIRECTLY) this.#relay = thread;
+    if (problem) throw this.isOpen ? new NoChannel(problem) : new HostError(`the host ${this.path} ${problem}`);
+  }
+
+  async #requestChannel(): Promise<wire.WatchdogChannel> {
+    try {
+      return await this.call({ watchdog: {} });
+    } catch (error) {
+      throw this.isOpen ? new NoChannel((error as Error).message) : error;
+    }
   }
 
   /** Calls the host. If `signal` is aborted, the host stops working on the call, and it is rejected with the reason. */
@@ -158,7 +179,7 @@ export class Pipe {
 
   answer(id: number, answer: Answer): void {
     const json = frameText({ id, ...answer });
-    if (!this.thread || this.#relay) this.#send(json);
+    if (!this.thread) this.#send(json);
     // The host keeps the answer that it gets first.
     else if (!this.#process.sendNow(json)) this.thread.send(json);
   }
@@ -175,8 +196,7 @@ export class Pipe {
 
   /** Where functions are executed, the next one may block or end the process. */
   #send(json: string): void {
-    if (this.#relay) this.#relay.send(json);
-    else if (this.thread) this.#process.sendNow(json);
+    if (this.thread) this.#process.sendNow(json);
     else this.#process.sendSoon(json);
   }
 

@@ -17,6 +17,9 @@ export interface Listener {
   onEnd(how: string): void;
 }
 
+/** How the main thread reaches a host. */
+export type Transport = Pick<HostProcess, "sendSoon" | "sendNow" | "hold" | "kill">;
+
 /** Returns why a program cannot be started. `spawn` reports some of the reasons as events, and throws the others. */
 export function obstacleOf({ path }: HostProgram): string | undefined {
   try {

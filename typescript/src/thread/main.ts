@@ -3,6 +3,7 @@
 import { connect, type Socket } from "node:net";
 import { workerData } from "node:worker_threads";
 import { bytesOf, FrameReader } from "../host/frames.ts";
+import { HostProcess } from "../host/process.ts";
 import type { Frame } from "../host/protocol.ts";
 import type * as wire from "../host/wire.ts";
 import { monotonicMs } from "../real.ts";
@@ -19,6 +20,8 @@ const clock = new HostClock();
 const watchdog = new Watchdog(data, clock, { post, send });
 const timer = setInterval(check, CHECK_EVERY_MS);
 let socket: Socket | undefined;
+/** Takes the place of the socket if this thread relays all frames. */
+let host: HostProcess | undefined;
 /** What the main thread knows of the clock of the host. */
 let clockOffsetMs: number | undefined;
 /** The time of the open call `clock`. */
@@ -28,11 +31,19 @@ let hasEnded = false;
 
 data.port.on("message", (message: ToThread) => {
   if (message === "endWhenIdle") onEnd();
-  else if ("channel" in message) open(message.channel);
+  else if ("program" in message)
+    host = new HostProcess(message.program, { onFrames, onEnd: (ended) => post({ ended }) });
+  else if ("kill" in message) host?.kill(message.kill);
+  else if ("channel" in message) begin(message.channel);
   else if ("records" in message) watchdog.leases.addRecords(message.records);
-  else if ("json" in message) socket?.write(bytesOf([message.json]));
+  else if ("json" in message) write(message.json);
   else watchdog.supervision = message.supervision;
 });
+
+function begin(channel: wire.WatchdogChannel | undefined): void {
+  if (channel) open(channel);
+  askForClock();
+}
 
 function open({ address, secret }: wire.WatchdogChannel): void {
   const reader = new FrameReader();
@@ -40,10 +51,9 @@ function open({ address, secret }: wire.WatchdogChannel): void {
   socket.on("data", (part: Buffer) => onFrames(reader.read(part)));
   socket.on("error", (error: NodeJS.ErrnoException) => {
     // Once it is connected, the host ends with this channel, and the main thread notices that.
-    if (clockOffsetMs === undefined) post({ failure: `cannot be reached over a Unix socket (${error.code})` });
+    if (clockOffsetMs === undefined) post({ noChannel: `its Unix socket cannot be reached (${error.code})` });
   });
   socket.write(secret);
-  askForClock();
 }
 
 function post(message: FromThread): void {
@@ -51,7 +61,12 @@ function post(message: FromThread): void {
 }
 
 function send(frame: object): void {
-  socket?.write(bytesOf([JSON.stringify(frame)]));
+  write(JSON.stringify(frame));
+}
+
+function write(json: string): void {
+  if (host) host.sendSoon(json);
+  else socket?.write(bytesOf([json]));
 }
 
 function onFrames(frames: Frame[]): void {

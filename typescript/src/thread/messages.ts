@@ -1,6 +1,7 @@
 // What the main thread and the thread of the watchdog send each other.
 
 import type { MessagePort } from "node:worker_threads";
+import type { HostProgram } from "../host/find.ts";
 import type { Frame } from "../host/protocol.ts";
 import type * as wire from "../host/wire.ts";
 
@@ -40,21 +41,30 @@ export interface Supervision {
 }
 
 export type ToThread =
-  | { channel: wire.WatchdogChannel }
+  /** Lets the thread start the host, and relay all frames. */
+  | { program: HostProgram }
+  /** Ends the host that the thread has started, with this failure. */
+  | { kill: string | undefined }
+  /** The greeting is over. A thread that relays has no second channel. */
+  | { channel: wire.WatchdogChannel | undefined }
   | { supervision: Supervision }
   /** The memory of further records for attempts. */
   | { records: SharedArrayBuffer }
-  /** An answer for which the pipe has had no room. */
+  /** A frame to relay, or an answer for which the pipe has had no room. */
   | { json: string }
   | "endWhenIdle";
 
 export type FromThread =
-  /** The calls `renew`, `stop` and `shutting_down`. */
+  /** The calls `renew`, `stop` and `shutting_down`, or all frames that it relays. */
   | Frame[]
   /** What turns a time of the host into one of `monotonicMs`. */
   | { clockOffsetMs: number }
   /** The end of a sentence about a host that has to be killed. */
   | { failure: string }
+  /** The same about the end of the host that the thread has started. */
+  | { ended: string }
+  /** Why the thread cannot open its channel. */
+  | { noChannel: string }
   | "probe";
 
 /** An attempt whose lease has ended. `id` is that of the call of the host. */

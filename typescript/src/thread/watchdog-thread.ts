@@ -2,6 +2,8 @@
 
 import { isMainThread, MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from "node:worker_threads";
 import { context, shared } from "../context.ts";
+import type { HostProgram } from "../host/find.ts";
+import type { Transport } from "../host/process.ts";
 import type { Frame } from "../host/protocol.ts";
 import type * as wire from "../host/wire.ts";
 import { deferred } from "../promises.ts";
@@ -53,7 +55,10 @@ export class WatchdogThread {
   readonly #placesOfSteps = new Map<number, string>();
   readonly #freeRecords: WorkRecord[] = [];
   readonly #turn: WorkRecord;
-  readonly #connected = deferred<void>();
+  readonly #connected = deferred<string | undefined>();
+  /** What `poll` has left to the event loop. */
+  readonly #postponed: FromThread[] = [];
+  #onEndOfRelay: ((how: string) => void) | undefined;
   #clockOffsetMs = 0;
   #lastTurn = 0;
 
@@ -72,18 +77,37 @@ export class WatchdogThread {
     const thread = new Worker(THREAD_SOURCE, { eval: true, workerData, transferList: [port2], execArgv: [], env: {} });
     const { threadId } = thread;
     inspections.set(threadId, createInspection(this.#slots, this.#placesOfSteps));
-    thread.on("error", (error) => listener.onFailure(`has lost its thread (${error})`));
+    thread.on("error", (error) => (this.#onEndOfRelay ?? listener.onFailure)(`has lost its thread (${error})`));
     thread.on("exit", () => inspections.delete(threadId));
     thread.unref();
     this.#listener = listener;
     this.#turn = new WorkRecord(workerData.turn);
     this.#port = port1;
-    this.#port.on("message", (message: FromThread) => this.#receive(message));
+    this.#port.on("message", (message: FromThread) => {
+      this.#receivePostponed();
+      this.#receive(message);
+    });
     this.#port.unref();
   }
 
-  /** Returns once the thread has reached the host, and has read its clock. */
-  connect(channel: wire.WatchdogChannel): Promise<void> {
+  /** Lets the thread start the host and pass all frames on. That is slower, but needs no second channel. */
+  relay(program: HostProgram, onEnd: (how: string) => void): Transport {
+    this.#onEndOfRelay = onEnd;
+    this.#post({ program });
+    this.#port.ref();
+    return {
+      sendSoon: (json) => this.send(json),
+      sendNow: (json) => {
+        this.send(json);
+        return true;
+      },
+      hold: (isHeld) => void this.#port[isHeld ? "ref" : "unref"](),
+      kill: (failure) => this.#post({ kill: failure }),
+    };
+  }
+
+  /** Returns once the thread has read the clock of the host, or else says why it cannot open the channel. */
+  connect(channel: wire.WatchdogChannel | undefined): Promise<string | undefined> {
     this.#post({ channel });
     return this.#connected.promise;
   }
@@ -96,9 +120,16 @@ export class WatchdogThread {
   /** Lets an attempt that blocks the event loop learn of its lease. */
   poll(): void {
     for (let next = receiveMessageOnPort(this.#port); next; next = receiveMessageOnPort(this.#port)) {
-      // Only the event loop may answer a probe.
-      if (next.message === "probe") context.attempts.exit(setImmediate, () => this.#receive("probe"));
-      else this.#receive(next.message);
+      const message: FromThread = next.message;
+      if (Array.isArray(message)) {
+        this.#receive(message.filter(concernsAttempt));
+        if (!message.every(concernsAttempt)) this.#postpone(message.filter((frame) => !concernsAttempt(frame)));
+      } else if (message === "probe" || "ended" in message) {
+        // Only the event loop may answer a probe, and the end comes after the last frames.
+        this.#postpone(message);
+      } else {
+        this.#receive(message);
+      }
     }
   }
 
@@ -154,6 +185,14 @@ export class WatchdogThread {
     return this.#freeRecords.pop() as WorkRecord;
   }
 
+  #postpone(message: FromThread): void {
+    if (this.#postponed.push(message) === 1) context.attempts.exit(setImmediate, () => this.#receivePostponed());
+  }
+
+  #receivePostponed(): void {
+    for (const message of this.#postponed.splice(0)) this.#receive(message);
+  }
+
   #receive(message: FromThread): void {
     if (message === "probe") {
       Atomics.store(this.#slots, Slot.isProbed, 0);
@@ -161,13 +200,22 @@ export class WatchdogThread {
       this.#listener.onFrames(message);
     } else if ("failure" in message) {
       this.#listener.onFailure(message.failure);
+    } else if ("ended" in message) {
+      this.#port.unref();
+      this.#onEndOfRelay?.(message.ended);
+    } else if ("noChannel" in message) {
+      this.#connected.resolve(message.noChannel);
     } else {
       this.#clockOffsetMs = message.clockOffsetMs;
-      this.#connected.resolve();
+      this.#connected.resolve(undefined);
     }
   }
 
   #post(message: ToThread): void {
     this.#port.postMessage(message);
   }
+}
+
+function concernsAttempt({ call }: Frame): boolean {
+  return Boolean(call?.renew || call?.stop || call?.shutting_down);
 }
