@@ -4,11 +4,15 @@ import json
 import math
 from collections.abc import Callable
 from dataclasses import asdict, dataclass, replace
+from datetime import datetime
+from decimal import Decimal
 from typing import Any
+from zoneinfo import ZoneInfo
 
+import pydantic
 import pytest
 
-from holdfast._values import BadValue, containers, converter_for, decode, dumps, encode
+from holdfast._values import BadValue, compare, containers, converter_for, decode, dumps, encode, models, plain
 
 
 @dataclass
@@ -40,7 +44,8 @@ def assert_same_outcome(convert: Callable[[], object], monkeypatch: pytest.Monke
             return str(error)
 
     together = outcome()
-    monkeypatch.setattr(containers, "_SEVERAL", math.inf)
+    for module in (compare, containers, models, plain):
+        monkeypatch.setattr(module, "SEVERAL", math.inf)
     assert together == outcome()
 
 
@@ -55,6 +60,63 @@ def test_a_list_is_written_like_its_items(last: object, monkeypatch: pytest.Monk
 )
 def test_a_list_is_read_like_its_items(last: object, monkeypatch: pytest.MonkeyPatch) -> None:
     assert_same_outcome(lambda: decode(json.dumps([FIELDS] * 9 + [last]), LINES), monkeypatch)
+
+
+@pytest.mark.parametrize("last", [*CHANGES, {1: 2}, {"$unset": []}, {"price": Decimal(1)}, {"tags": {1}}, None])
+def test_a_list_of_dictionaries_is_written_like_its_items(last: object, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert_same_outcome(lambda: encode([FIELDS] * 9 + [last], converter_for(Any)), monkeypatch)
+
+
+class Row(pydantic.BaseModel, extra="allow"):
+    name: str = pydantic.Field("tea", serialization_alias="title")
+    price: Decimal = Decimal("1.50")
+    weight: float = 1.0
+    hidden: int = pydantic.Field(0, exclude=True)
+    due: datetime | None = None
+    token: pydantic.SecretStr | None = None
+    anything: Any = None
+    _cache: int
+
+
+class Twin(Row):
+    pass
+
+
+class Table(pydantic.BaseModel):
+    rows: list[Row] = []
+    twins: list[Row | Twin] = []
+
+
+ROW_CHANGES: list[Any] = [
+    {},
+    {"name": "x"},
+    {"weight": math.nan},
+    {"hidden": 1},
+    {"due": datetime(2027, 1, 8, tzinfo=ZoneInfo("Europe/Berlin"))},
+    {"token": pydantic.SecretStr("x")},
+    {"anything": Decimal(1)},
+    {"extra": (1, 2)},
+    {"_cache": 1},
+]
+
+
+@pytest.mark.parametrize("change", ROW_CHANGES)
+@pytest.mark.parametrize("field", ["rows", "twins"])
+@pytest.mark.parametrize("cls", [Row, Twin])
+def test_a_list_of_models_arrives_like_its_items(
+    cls: Any, field: str, change: dict[str, Any], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    rows = [cls() for _ in range(9)]
+    for name, value in change.items():
+        setattr(rows[-1], name, value)
+    table, converter = Table(**{field: rows}), converter_for(Table)
+
+    def send() -> object:
+        encoded = encode(table, converter)
+        arrived = getattr(decode(encoded.text, converter), field)
+        return encoded, arrived, [sorted(row.model_fields_set) for row in arrived]
+
+    assert_same_outcome(send, monkeypatch)
 
 
 def test_the_shared_encoder_refuses_a_cycle_and_stays_usable() -> None:

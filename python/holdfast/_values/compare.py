@@ -7,13 +7,15 @@ from datetime import datetime, time
 from decimal import Decimal
 from functools import lru_cache
 from inspect import getattr_static
+from itertools import chain
+from operator import attrgetter
 from pathlib import PurePath
 from typing import Any, NamedTuple
 
 from .errors import BadValue, step_to
 from .halves import well_formed
 from .hints import class_has, classes_in, has_own_format, has_own_method
-from .plain import dumps, is_secret, to_plain
+from .plain import SEVERAL, SIMPLE, dumps, is_secret, to_plain
 
 _CHANGED = "would arrive with another value"
 _CHANGED_IN_CLASS = f"{_CHANGED}, because its class changes it or leaves it out when it is written or read"
@@ -101,6 +103,33 @@ def _field_names(value: Any) -> list[str]:
 
 def _is_same_primitive(sent: object, got: object) -> bool:
     return type(sent) is type(got) and type(sent) in _PRIMITIVES and sent == got
+
+
+def simple_fields_of(models: abc.Collection[Any]) -> list[Any] | None:
+    """Returns the values of all fields, if these are ordinary models of one class, and all values are `SIMPLE`."""
+    classes = set(map(type, models))
+    if len(classes) != 1 or not class_has(cls := classes.pop(), "__pydantic_validator__"):
+        return None
+    if not class_has(cls, "model_fields") or class_has(cls, "to_json") or is_secret(cls) or cls.__pydantic_root_model__:
+        return None
+    if any(model.__pydantic_extra__ or model.__pydantic_private__ for model in models):
+        return None
+    attributes = list(map(vars, models))
+    if set(map(tuple, attributes)) != {tuple(_model_fields(cls))}:
+        return None
+    values = list(chain.from_iterable(map(dict.values, attributes)))
+    return values if SIMPLE.issuperset(map(type, values)) else None
+
+
+def _are_same_models(sent: list[Any], got: list[Any]) -> bool:
+    """True only if the items have no differences. It needs no call for each of them."""
+    fields = simple_fields_of(sent + got)
+    if fields is None:
+        return False
+    # Unlike `==`, this tells 1 from True, and 1.5 from the decimal 1.50.
+    texts, half = list(map(repr, fields)), len(fields) // 2
+    given = attrgetter("__pydantic_fields_set__")
+    return texts[:half] == texts[half:] and list(map(given, sent)) == list(map(given, got))
 
 
 def _text_of(value: object) -> str:
@@ -228,6 +257,8 @@ def _of_mappings(sent: Any, got: Any, path: str, named: abc.Container[type]) -> 
 def _of_items(sent: Any, got: Any, path: str, named: abc.Container[type]) -> Iterator[Difference]:
     if len(sent) != len(got):
         yield Difference(path, _CHANGED, is_loss=False)
+        return
+    if type(sent) is type(got) is list and len(sent) >= SEVERAL and _are_same_models(sent, got):
         return
     if isinstance(sent, deque) and sent.maxlen != got.maxlen:
         yield _lost_attribute(path, "maxlen")

@@ -8,13 +8,11 @@ from typing import Any
 from . import marks
 from .converter import Converter, Reading, Shape
 from .errors import REFUSALS, BadValue, of_other_kind, refused_by
-from .plain import Writing, dumps, key_text, with_all_keys
+from .plain import SEVERAL, Writing, dumps, key_text, with_all_keys
 from .scalars import Choice, Parsed, Primitive
 
 # From this size on, it pays to check first whether JSON needs any conversion.
 _MANY = 32
-# From this size on, it pays to convert the items of a list together.
-_SEVERAL = 4
 
 
 def write_items(items: Iterable[Any], converters: Iterable[Converter], writing: Writing) -> list[Any]:
@@ -56,7 +54,7 @@ class Items(Converter):
             writing.needs_check = True
         elif type(value) is deque and value.maxlen is not None:
             writing.needs_check = True
-        elif type(value) is list and len(value) >= _SEVERAL and (written := self._item.write_all(value)):
+        elif type(value) is list and len(value) >= SEVERAL and (written := self._item.write_all(value)):
             return written
         plain = write_items(value, repeat(self._item), writing)
         return sorted(plain, key=dumps) if isinstance(value, set | frozenset) else plain
@@ -66,7 +64,7 @@ class Items(Converter):
             raise of_other_kind(plain, f"of type {self.cls.__name__}")
         if len(plain) >= _MANY and self.reads_unchanged([plain], reading):
             return plain
-        together = self._item.read_all(plain) if len(plain) >= _SEVERAL else None
+        together = self._item.read_all(plain) if len(plain) >= SEVERAL else None
         items = together or read_items(plain, repeat(self._item), reading)
         try:
             return items if self.cls is list else self.cls(items)

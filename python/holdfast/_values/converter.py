@@ -8,7 +8,7 @@ from functools import cached_property
 from typing import Any
 
 from . import marks
-from .plain import Writing, to_plain
+from .plain import VERBATIM, Writing, to_plain
 
 Shape = dict[str, Any]
 """A JSON Schema that accepts at least what a type reads. Nodes refuse other values."""
@@ -48,7 +48,11 @@ class Reading:
         if isinstance(plain, list):
             return [self.ordinary(item, without) for item in plain]
         if isinstance(plain, dict):
-            return {key: self.ordinary(item, without) for key, item in plain.items() if key not in without}
+            return {
+                key: item if type(item) in VERBATIM else self.ordinary(item, without)
+                for key, item in plain.items()
+                if key not in without
+            }
         return float(plain) if type(plain) is Digits else plain
 
 

@@ -10,12 +10,13 @@ from functools import partial
 from typing import Any, NamedTuple, get_args, get_origin
 
 from . import marks
+from .compare import simple_fields_of
 from .converter import Converter, Digits, Reading, Shape
 from .declared import CoreSchemas
 from .errors import REFUSALS, BadValue, refused_by
 from .halves import well_formed
 from .hints import BadHint, class_has, classes_in, is_alias, unwrap
-from .plain import Writing, dump_with, dumps, is_secret
+from .plain import SEVERAL, Writing, dump_with, dumps, is_secret
 from .scalars import PRIMITIVES, with_zone
 
 _MASK = "**********"
@@ -231,6 +232,8 @@ class _Marking(_Revealing):
     def amend(self, value: Any, plain: Any, named: list[type]) -> Any:
         if type(value) is datetime and isinstance(plain, str) and Any not in named:
             return with_zone(plain, value, self._writing) if marks.zone_of(value) else plain
+        if _is_table(value, plain, named):
+            return list(map(self._amend_model, value, plain))
         return super().amend(value, plain, named)
 
     def _amend_record(self, value: Any, plain: dict[str, Any], named: list[type]) -> dict[str, Any]:
@@ -242,14 +245,25 @@ class _Marking(_Revealing):
             plain = marks.move_zones_aside(plain)
         if not is_model(type(value)):
             return plain
-        amended = _with_readable_names(value, plain)
-        given = value.model_fields_set
-        if unset := [field.name for field in fields_of(type(value)) if field.name not in given]:
+        plain = self._amend_model(value, plain)
+        self._writing.is_new_form |= needs_class
+        return {marks.CLASS: type(value).__name__, **plain} if needs_class else plain
+
+    def _amend_model(self, model: Any, plain: dict[str, Any]) -> dict[str, Any]:
+        amended = _with_readable_names(model, plain)
+        given = model.__pydantic_fields_set__
+        if unset := [field.name for field in fields_of(type(model)) if field.name not in given]:
             amended = {**amended, marks.UNSET: unset}
-        if needs_class:
-            amended = {marks.CLASS: type(value).__name__, **amended}
         self._writing.is_new_form |= amended is not plain and amended.keys() != plain.keys()
         return amended
+
+
+def _is_table(value: Any, plain: Any, named: list[type]) -> bool:
+    """Whether this is a list of models whose classes and fields need no marks."""
+    if not (type(value) is type(plain) is list and len(value) == len(plain) >= SEVERAL):
+        return False
+    is_only_class = set(filter(is_model, named)) <= {type(value[0])}
+    return is_only_class and set(map(type, plain)) == {dict} and simple_fields_of(value) is not None
 
 
 def _has_earlier_reader(cls: type, plain: dict[str, Any], named: list[Any]) -> bool:
@@ -291,6 +305,9 @@ def _restore(value: Any, plain: Any, named: list[Any]) -> Any:
         vars(value)["root"] = _restore(value.root, plain, fields_of(cls)[0].classes)
     elif isinstance(plain, dict) and (is_model(cls) or dataclasses.is_dataclass(cls)):
         return _restore_record(value, plain, named)
+    elif _is_table(value, plain, named):
+        for model, fields in zip(value, plain, strict=True):
+            model.__pydantic_fields_set__.difference_update(fields.get(marks.UNSET, ()))
     elif cls in (list, tuple) and isinstance(plain, list) and len(value) == len(plain):
         return cls(_restore(item, part, named) for item, part in zip(value, plain, strict=True))
     elif cls is dict and isinstance(plain, dict) and len(value) == len(plain):

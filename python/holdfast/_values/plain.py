@@ -14,6 +14,7 @@ from datetime import date, time, timedelta
 from decimal import Decimal
 from enum import Enum
 from functools import partial
+from itertools import chain
 from pathlib import PurePath
 from typing import Any
 from uuid import UUID
@@ -26,6 +27,10 @@ DEPTH_MAX = 100
 TOO_DEEP = f"contains itself, or is nested more than {DEPTH_MAX} levels deep"
 AS_TEXT = (date, time, UUID, Decimal, PurePath)
 VERBATIM = frozenset({type(None), bool, int, str})
+SIMPLE = VERBATIM | {float, Decimal, UUID, date}
+"""The classes whose values have no parts, and need no marks."""
+SEVERAL = 4
+"""From this size on, it pays to convert the items of a list together."""
 _NESTED = (dict, list)
 _STEADY = frozenset({bool, int, float, str})
 
@@ -113,12 +118,26 @@ def to_plain(value: Any, writing: Writing | None, depth: int = 0) -> Any:
     if depth >= DEPTH_MAX:
         raise BadValue(TOO_DEEP)
     if kind is list:
+        if len(value) >= SEVERAL and depth + 1 < DEPTH_MAX and _is_plain_table(value):
+            return list(map(dict, value))
         return _items(value, writing, depth)
     if kind is dict:
         return _mapping(value, writing, depth)
     if writing:
         writing.needs_check = True
     return _by_class(value, writing, depth)
+
+
+def _is_plain_table(rows: list[Any]) -> bool:
+    """Whether these are dictionaries of strings, numbers and the like. It needs no call for each of them."""
+    if set(map(type, rows)) != {dict}:
+        return False
+    cells = list(chain.from_iterable(map(dict.values, rows)))
+    others = [cell for cell in cells if type(cell) not in VERBATIM]
+    if not set(map(type, others)) <= {float} or not all(map(math.isfinite, others)):
+        return False
+    keys = list(chain.from_iterable(rows))
+    return set(map(type, keys)) == {str} and marks.DETAILS.isdisjoint(keys)
 
 
 def finite(number: float) -> float:
@@ -238,7 +257,8 @@ def _steadied(dumped: Any, original: Any) -> Any:
     if isinstance(dumped, list) and isinstance(original, abc.Set):
         return sorted(dumped, key=dumps)
     if isinstance(original, dict) and isinstance(dumped, dict) and len(original) == len(dumped):
-        return dict(zip(dumped, map(_steadied, dumped.values(), original.values()), strict=True))
+        pairs = zip(dumped.items(), original.values(), strict=True)
+        return {key: part if part is other else _steadied(part, other) for (key, part), other in pairs}
     if isinstance(original, list | tuple) and isinstance(dumped, list) and len(original) == len(dumped):
         return list(map(_steadied, dumped, original))
     return dumped
