@@ -8,7 +8,6 @@ from decimal import Decimal
 from functools import lru_cache
 from inspect import getattr_static
 from itertools import chain
-from operator import attrgetter
 from pathlib import PurePath
 from typing import Any, NamedTuple
 
@@ -126,10 +125,11 @@ def _are_same_models(sent: list[Any], got: list[Any]) -> bool:
     fields = simple_fields_of(sent + got)
     if fields is None:
         return False
-    # Unlike `==`, this tells 1 from True, and 1.5 from the decimal 1.50.
-    texts, half = list(map(repr, fields)), len(fields) // 2
-    given = attrgetter("__pydantic_fields_set__")
-    return texts[:half] == texts[half:] and list(map(given, sent)) == list(map(given, got))
+    # `==` alone would take 1 for True, and the decimal 1.5 for 1.50.
+    classes = list(map(type, fields))
+    values = [str(field) if type(field) is Decimal else field for field in fields]
+    given = [model.__pydantic_fields_set__ for model in sent + got]
+    return all(both[: len(both) // 2] == both[len(both) // 2 :] for both in (classes, values, given))
 
 
 def _text_of(value: object) -> str:
