@@ -59,6 +59,7 @@ export class WatchdogThread {
   /** What `poll` has left to the event loop. */
   readonly #postponed: FromThread[] = [];
   #onEndOfRelay: ((how: string) => void) | undefined;
+  #isPassingFrames = false;
   #clockOffsetMs = 0;
   #lastTurn = 0;
 
@@ -77,7 +78,10 @@ export class WatchdogThread {
     const thread = new Worker(THREAD_SOURCE, { eval: true, workerData, transferList: [port2], execArgv: [], env: {} });
     const { threadId } = thread;
     inspections.set(threadId, createInspection(this.#slots, this.#placesOfSteps));
-    thread.on("error", (error) => (this.#onEndOfRelay ?? listener.onFailure)(`has lost its thread (${error})`));
+    thread.on("error", (error) => {
+      const how = `has lost its thread (${error})`;
+      this.#receive(this.#onEndOfRelay ? { ended: how } : { failure: how });
+    });
     thread.on("exit", () => inspections.delete(threadId));
     thread.unref();
     this.#listener = listener;
@@ -119,6 +123,8 @@ export class WatchdogThread {
 
   /** Lets an attempt that blocks the event loop learn of its lease. */
   poll(): void {
+    // The listener of an abort may call this too. Later frames would then overtake the rest of the present ones.
+    if (this.#isPassingFrames) return;
     for (let next = receiveMessageOnPort(this.#port); next; next = receiveMessageOnPort(this.#port)) {
       const message: FromThread = next.message;
       if (Array.isArray(message)) {
@@ -197,7 +203,7 @@ export class WatchdogThread {
     if (message === "probe") {
       Atomics.store(this.#slots, Slot.isProbed, 0);
     } else if (Array.isArray(message)) {
-      this.#listener.onFrames(message);
+      this.#passFrames(message);
     } else if ("failure" in message) {
       this.#listener.onFailure(message.failure);
     } else if ("ended" in message) {
@@ -208,6 +214,15 @@ export class WatchdogThread {
     } else {
       this.#clockOffsetMs = message.clockOffsetMs;
       this.#connected.resolve(undefined);
+    }
+  }
+
+  #passFrames(frames: Frame[]): void {
+    this.#isPassingFrames = true;
+    try {
+      this.#listener.onFrames(frames);
+    } finally {
+      this.#isPassingFrames = false;
     }
   }
 

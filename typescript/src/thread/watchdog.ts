@@ -34,6 +34,8 @@ export interface Outlets {
 
 export class Watchdog {
   supervision: Supervision | undefined;
+  /** The run for whose function this process is about to end. */
+  blamed: { run: string; message: string } | undefined;
   readonly leases = new Leases();
   readonly #data: ThreadData;
   readonly #clock: HostClock;
@@ -48,7 +50,6 @@ export class Watchdog {
   #silentChecks = 0;
   #isInterrupting = false;
   #isExiting = false;
-  #hasBlamed = false;
 
   constructor(data: ThreadData, clock: HostClock, outlets: Outlets) {
     this.#data = data;
@@ -82,7 +83,7 @@ export class Watchdog {
     this.#turnChecks = turn !== 0 && turn === this.#turn ? this.#turnChecks + 1 : 0;
     this.#turn = turn;
     this.#checksAtPause = Math.min(this.#checksAtPause, this.#turnChecks);
-    if (this.#turnChecks === 0 || this.#hasBlamed) return;
+    if (this.#turnChecks === 0 || this.blamed) return;
     const blockedMs = this.#turnChecks * CHECK_EVERY_MS;
     const limitMs = this.#read("blockedAfterMs");
     const checksMax = Math.ceil(limitMs / CHECK_EVERY_MS);
@@ -104,9 +105,9 @@ export class Watchdog {
     const why = `the workflow function of run ${run} ${blocked}`;
     const message = `it ${blocked}`;
     if (this.supervision) {
-      this.#hasBlamed = true;
+      this.blamed = { run, message };
       // This quarantines the run, which would otherwise end one worker after the other.
-      this.#call({ blame: { run, message } });
+      this.#call({ blame: this.blamed });
       setTimeout(() => kill(why), BLAME_WITHIN_MS);
     } else {
       writeError(why);
