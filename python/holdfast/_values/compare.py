@@ -106,17 +106,17 @@ def _is_same_primitive(sent: object, got: object) -> bool:
 
 def simple_fields_of(models: abc.Collection[Any]) -> list[Any] | None:
     """Returns the values of all fields, if these are ordinary models of one class, and all values are `SIMPLE`."""
-    classes = set(map(type, models))
+    classes: set[Any] = set(map(type, models))
     if len(classes) != 1 or not class_has(cls := classes.pop(), "__pydantic_validator__"):
         return None
     if not class_has(cls, "model_fields") or class_has(cls, "to_json") or is_secret(cls) or cls.__pydantic_root_model__:
         return None
     if any(model.__pydantic_extra__ or model.__pydantic_private__ for model in models):
         return None
-    attributes = list(map(vars, models))
+    attributes: list[Any] = list(map(vars, models))
     if set(map(tuple, attributes)) != {tuple(_model_fields(cls))}:
         return None
-    values = list(chain.from_iterable(map(dict.values, attributes)))
+    values: list[Any] = list(chain.from_iterable(map(dict.values, attributes)))
     return values if SIMPLE.issuperset(map(type, values)) else None
 
 
