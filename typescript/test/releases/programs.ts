@@ -8,7 +8,7 @@ import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import { Program } from "../support/program.ts";
-import { assertKeepsTypes, RELEASES } from "./released.ts";
+import { assertKeepsTypes, correctedIn, RELEASES } from "./released.ts";
 
 const WITHIN_MS = 600_000;
 const { STAGES, TODAYS_HOST } = process.env;
@@ -30,15 +30,22 @@ async function checkTypes(folder: string, project = "."): Promise<void> {
   await node(folder, ["node_modules/typescript/bin/tsc", "--project", project]);
 }
 
-async function runTests(folder: string, patterns: string[], variables?: NodeJS.ProcessEnv): Promise<void> {
-  // Node passes if a pattern matches no file.
-  for (const pattern of patterns) {
-    assert.match(await node(folder, ["--test", "--test-reporter=tap", pattern], variables), /^# pass [1-9]/m);
-  }
+/** The options that leave out the tests which a later release has corrected. */
+function withoutCorrected(release: string): string[] {
+  const names = correctedIn(release).flatMap((line) => /^test: (.*)/.exec(line)?.[1] ?? []);
+  return names.map((name) => `--test-skip-pattern=^${name}$`);
 }
 
 for (const release of RELEASES) {
   const stage = join(STAGES, release, "today/typescript");
+  const options = ["--test", "--test-reporter=tap", ...withoutCorrected(release)];
+
+  async function runTests(folder: string, patterns: string[], variables?: NodeJS.ProcessEnv): Promise<void> {
+    // Node passes if a pattern matches no file.
+    for (const pattern of patterns) {
+      assert.match(await node(folder, [...options, pattern], variables), /^# pass [1-9]/m);
+    }
+  }
 
   describe(`release ${release}`, { concurrency: 3 }, () => {
     test("its examples and the code of its guides pass their tests", async () => {

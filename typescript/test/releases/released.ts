@@ -15,11 +15,16 @@ export const RELEASES = linesOf(readFileSync(join(FOLDER, "list")))
   .filter((release) => existsSync(join(FOLDER, release, "typescript")));
 assert.ok(RELEASES.includes("0.3.0"));
 
+/** The lines of `corrected.txt`, which most releases do not need. */
+export function correctedIn(release: string): string[] {
+  const file = join(FOLDER, release, "corrected.txt");
+  return existsSync(file) ? linesOf(readFileSync(file)) : [];
+}
+
 /** Fails unless the declarations in the folder `types` can stand in for those of the release. */
 export function assertKeepsTypes(release: string, types: string): void {
   const broken = brokenFactsOf(release, types);
-  const corrected = join(FOLDER, release, "corrected.txt");
-  if (existsSync(corrected)) for (const fact of linesOf(readFileSync(corrected))) broken.delete(fact);
+  for (const fact of correctedIn(release)) broken.delete(fact);
   assert.deepEqual(broken, new Map());
 }
 
