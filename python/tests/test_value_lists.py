@@ -91,6 +91,7 @@ ROW_CHANGES: list[Any] = [
     {},
     {"name": "x"},
     {"weight": math.nan},
+    {"hidden": 10**5000},
     {"hidden": 1},
     {"due": datetime(2027, 1, 8, tzinfo=ZoneInfo("Europe/Berlin"))},
     {"token": pydantic.SecretStr("x")},
