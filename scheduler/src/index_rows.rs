@@ -70,6 +70,11 @@ fn index_run<R: Rows>(
         index_changed_attributes(context, before, attributes);
     }
     if let Some(finished) = finished {
+        // An entity may take the current version and end in one command.
+        if finished.version != run.version && context.level >= levels::LAST_VERSION_INDEXED {
+            context.delete(workflow_key(run, run.version));
+            context.put(workflow_key(run, finished.version), Row::Mark);
+        }
         context.put(end_key(finished), Row::Mark);
         count_failures(context, finished)?;
     }
@@ -135,8 +140,8 @@ fn count_versions<R: Rows>(
         (Some(before), Some(after)) if before.version != after.version => {
             count_open_runs(context, before, old_status, None)?;
             count_open_runs(context, after, None, new_status)?;
-            context.delete(workflow_key(before));
-            context.put(workflow_key(after), Row::Mark);
+            context.delete(workflow_key(before, before.version));
+            context.put(workflow_key(after, after.version), Row::Mark);
             Ok(())
         }
         (_, Some(run)) | (Some(run), None) => count_open_runs(context, run, old_status, new_status),
@@ -315,7 +320,7 @@ pub fn retrying_key(run: &Run) -> Option<Key> {
 
 fn index_new_run<R: Rows>(context: &mut ApplyContext<'_, R>, run: &Run) {
     let started = NewestFirst::from_time(run.started);
-    context.put(workflow_key(run), Row::Mark);
+    context.put(workflow_key(run, run.version), Row::Mark);
     context.put(Key::ByTime(started, run.id.clone()), Row::Mark);
     if let Some(parent) = &run.parent_run {
         context.put(parent_key(parent, started, &run.id), Row::Mark);
@@ -330,9 +335,9 @@ fn parent_key(parent: &ParentRun, started: NewestFirst, child: &RunId) -> Key {
     Key::ByParent(parent.run.clone(), started, child.clone())
 }
 
-fn workflow_key(run: &Run) -> Key {
+fn workflow_key(run: &Run, version: Version) -> Key {
     let started = NewestFirst::from_time(run.started);
-    Key::ByWorkflow(run.workflow.clone(), run.version, started, run.id.clone())
+    Key::ByWorkflow(run.workflow.clone(), version, started, run.id.clone())
 }
 
 /// Keeps the list of open waits that people are expected to answer.

@@ -16,8 +16,11 @@ use crate::{
     bounds,
     commands::{leases::room, limits::stopping_attempts},
     entry::CallKind,
-    ids::{Generation, LimitName, Name, OperationNo, RequestId, RunId, SerialKey, Ticket, Version},
-    index_rows,
+    ids::{
+        FeatureLevel, Generation, LimitName, Name, OperationNo, RequestId, RunId, SerialKey,
+        Ticket, Version,
+    },
+    index_rows, levels,
     memory_indexes::{IndexedRun, MemoryIndexes},
     reply::Status,
     rows::{
@@ -42,6 +45,15 @@ pub fn check<R: ReadRows + ?Sized>(
     rows: &R,
     indexes: &MemoryIndexes,
 ) -> Result<Vec<String>, Fault> {
+    check_since(rows, indexes, levels::NEWEST)
+}
+
+/// As [`check`], for a state whose oldest rows may have been written at this level.
+pub fn check_since<R: ReadRows + ?Sized>(
+    rows: &R,
+    indexes: &MemoryIndexes,
+    oldest: FeatureLevel,
+) -> Result<Vec<String>, Fault> {
     let mut violations = Vec::new();
     let runs = views::open_runs(rows)?;
     for run in &runs {
@@ -56,7 +68,7 @@ pub fn check<R: ReadRows + ?Sized>(
     check_undos(rows, &runs, &mut violations)?;
     check_signals(rows, &runs, &mut violations)?;
     check_children(&runs, &mut violations);
-    check_run_indexes(rows, &runs, &mut violations)?;
+    check_run_indexes(rows, &runs, oldest, &mut violations)?;
     check_questions(rows, &runs, &mut violations)?;
     check_limits(rows, &runs, &mut violations)?;
     check_capacities(rows, indexes, &mut violations)?;
@@ -352,6 +364,7 @@ fn check_signals<R: ReadRows + ?Sized>(
 fn check_run_indexes<R: ReadRows + ?Sized>(
     rows: &R,
     runs: &[Arc<Run>],
+    oldest: FeatureLevel,
     violations: &mut Vec<String>,
 ) -> Result<(), Fault> {
     let mut expected = dead_letters::index_keys(rows)?;
@@ -400,8 +413,23 @@ fn check_run_indexes<R: ReadRows + ?Sized>(
         _ => true,
     });
     expected.extend(digests);
+    if oldest < levels::LAST_VERSION_INDEXED {
+        excuse_outdated_versions(&mut found, &expected);
+    }
     compare("the indexes of runs", &found, &expected, violations);
     Ok(())
+}
+
+/// Release 0.4.0 could leave an ended entity in the index of its previous version, even after its deletion.
+fn excuse_outdated_versions(found: &mut BTreeSet<Key>, expected: &BTreeSet<Key>) {
+    let run_of = |key: &Key| match key {
+        Key::ByWorkflow(workflow, _, started, id) => Some((workflow.clone(), *started, id.clone())),
+        _ => None,
+    };
+    let outdated: BTreeSet<_> = found.difference(expected).filter_map(run_of).collect();
+    let is_excused = |key: &Key| run_of(key).is_some_and(|run| outdated.contains(&run));
+    found.retain(|key| !is_excused(key));
+    found.extend(expected.iter().filter(|key| is_excused(key)).cloned());
 }
 
 fn index_keys(run: Summary) -> Vec<Key> {

@@ -320,3 +320,5 @@ pub const EFFECT_QUARANTINES_AT_ONCE: FeatureLevel = RELEASE_0_5_0;
 pub const NOTICES_WITHOUT_DETAILS: FeatureLevel = RELEASE_0_5_0;
 /// The session of a person has a name for display.
 pub const DISPLAY_NAMES: FeatureLevel = RELEASE_0_5_0;
+/// A run that gets another version in the command that ends it is listed under that version.
+pub const LAST_VERSION_INDEXED: FeatureLevel = RELEASE_0_5_0;

@@ -10,7 +10,7 @@ use futures::future::try_join_all;
 
 use holdfast_proto::v1;
 use holdfast_raft::{Fault, GroupId, Overlay, state::DetachedState};
-use holdfast_scheduler::{invariants, memory_indexes::MemoryIndexes, rows};
+use holdfast_scheduler::{invariants, levels, memory_indexes::MemoryIndexes, rows};
 
 use super::{
     BackupError, Manifest, Progress, Repository, archive, blocking, replay,
@@ -79,7 +79,7 @@ fn check_rows(rows: &mut Overlay<'_>) -> Result<u64, Fault> {
     let count = stopped::verify_rows(rows)?;
     stopped::read(rows, |rows| {
         let indexes = MemoryIndexes::rebuild(rows)?;
-        let violations = invariants::check(rows, &indexes)?;
+        let violations = invariants::check_since(rows, &indexes, levels::FIRST)?;
         match violations.first() {
             Some(first) => Err(rows::Fault(format!(
                 "{} rules do not hold, first: {first}",

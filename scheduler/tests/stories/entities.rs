@@ -7,7 +7,7 @@ use bytes::Bytes;
 use holdfast_scheduler::{
     bounds,
     commands::entities::state,
-    large_payload,
+    invariants, large_payload, levels,
     memory_indexes::MemoryIndexes,
     values::{request::RequestOutcome, run::RunPart},
     views::AnyRun,
@@ -328,4 +328,48 @@ fn a_jump_of_the_clock_does_not_count_as_idle_time() {
     assert_eq!(stored_state(&story), "kept");
     story.wait(1_000).fire_timers();
     assert_eq!(stored_state(&story), "");
+}
+
+/// An entity has version 2 until its idle time is over, while version 1 is current.
+fn end_with_another_version(level: FeatureLevel) -> Story {
+    let mut story = Story::with_level(level);
+    let worker = story.entity_worker("w1");
+    story.send(deploy(&story, 1));
+    add(&mut story, worker, "a", whole("a"));
+    story.fire_timers();
+    story.send(ClientCommand::MoveRun(MoveRun {
+        run: ada(),
+        version: Version(2),
+        generation: Generation(1),
+        journal_rows: story.live_run(&ada()).journal.next_seq,
+        request: None,
+        option: None,
+    }));
+    assert_eq!(story.live_run(&ada()).version, Version(2));
+    story.wait(60_000).fire_timers();
+    story
+}
+
+#[test]
+fn the_outdated_index_rows_of_release_0_4_0_do_not_count_as_damage() {
+    let mut story = end_with_another_version(levels::RELEASE_0_4_0);
+    for _ in 0..2 {
+        let check = |oldest| invariants::check_since(&story.rows, &story.indexes, oldest).unwrap();
+        assert_eq!(check(levels::FIRST).len(), 0);
+        assert_eq!(check(levels::NEWEST).len(), 1);
+        story.send(change_run(&story, RunAction::Delete));
+    }
+}
+
+#[test]
+fn an_entity_that_takes_the_current_version_as_it_ends_is_listed_under_that_version() {
+    let story = end_with_another_version(levels::NEWEST);
+    let filter = views::Filter {
+        workflow: Some(name("account")),
+        version: Some(Version(1)),
+        ..views::Filter::default()
+    };
+    let (listed, _) = views::list(&story.rows, &filter, &None, 10).unwrap();
+    let statuses: Vec<Status> = listed.iter().map(|run| run.status).collect();
+    assert_eq!(statuses, [Status::Completed]);
 }

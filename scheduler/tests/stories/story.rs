@@ -107,7 +107,7 @@ impl Story {
         let index = LogIndex(self.last_index);
         let mut leader = self.leader_from_rows();
         let applied = apply(&mut self.rows, &mut self.indexes, index, &entry).unwrap();
-        let broken = invariants::check(&self.rows, &self.indexes).unwrap();
+        let broken = invariants::check_since(&self.rows, &self.indexes, self.level).unwrap();
         assert!(broken.is_empty(), "{broken:?} after {entry:?}");
         leader.handle_input(Input::Effects(applied.effects.clone()), 0, self.now);
         let (known, actual) = (overview(&leader), overview(&self.leader_from_rows()));
