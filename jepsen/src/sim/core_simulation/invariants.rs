@@ -142,7 +142,10 @@ impl Observation<'_> {
             }
         });
         let children = self.started_children();
-        of_clients.chain(children.map(|(_, child)| (&child.id, child.generation)))
+        let children = children.map(|(_, child)| (&child.id, child.generation));
+        let entity = self.entity_begun_by_retry();
+        let entity = entity.map(|run| (&run.id, run.generation));
+        of_clients.chain(children).chain(entity)
     }
 
     /// Whether this write deletes the last trace of a run, so that its id can be used for a new

@@ -11,10 +11,13 @@ use holdfast_scheduler::{
         RepairEntity, RequestReply, StateChange,
     },
     ids::{RequestId, RunId, Version},
-    reply::{AdvanceOutcome, End, JournalRow, Reply},
+    reply::{AdvanceOutcome, End, JournalRow, Reply, Status},
     rows::{Key, Row},
     time::Timestamp,
-    values::{request::RequestOutcome, run::FinishedRun},
+    values::{
+        request::RequestOutcome,
+        run::{FinishedRun, Run},
+    },
 };
 
 use super::{
@@ -54,6 +57,27 @@ impl Observation<'_> {
             OperationKind::Commit(commit) if sent.key == operation.key => Some(commit),
             _ => None,
         }
+    }
+
+    /// The entity that had completed, and has begun again for the retry of a dead letter.
+    pub(super) fn entity_begun_by_retry(&self) -> Option<&Run> {
+        let id = match self.client_commands().next()? {
+            (ClientCommand::ChangeDeadLetters(change), _) => &change.run,
+            (ClientCommand::SendRequest(repeat), Reply::Done) => &repeat.run,
+            _ => return None,
+        };
+        let (mut had_completed, mut had_letter, mut begun) = (false, false, None);
+        for write in self.writes {
+            match (&write.key, &write.before, &write.after) {
+                (Key::Finished(of), Some(Row::Finished(run)), None) if of == id => {
+                    had_completed = run.end.status() == Status::Completed;
+                }
+                (Key::DeadLetter(of, _), Some(_), None) if of == id => had_letter = true,
+                (Key::Run(of), None, Some(Row::Run(run))) if of == id => begun = Some(&**run),
+                _ => {}
+            }
+        }
+        begun.filter(|_| had_completed && had_letter)
     }
 
     /// The repair that the entry has accepted, unless it is a repeat.

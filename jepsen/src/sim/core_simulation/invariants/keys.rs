@@ -115,7 +115,7 @@ impl InvariantChecker {
         }
     }
 
-    /// `source` is `None` if the step has ended before a worker could get it.
+    /// `source` is `None` if the step has ended before a worker could get it, and needs no undo.
     pub(super) fn check_key_of_step(
         &mut self,
         id: &RunId,

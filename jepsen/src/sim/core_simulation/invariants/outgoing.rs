@@ -75,7 +75,7 @@ impl InvariantChecker {
                         let run = self
                             .open_runs
                             .get(id)
-                            .filter(|run| run.step(number).is_some());
+                            .filter(|run| run.step(number).is_some() || run.undo(number).is_some());
                         run.map(|run| run.key_source(number))
                     };
                     self.check_key_of_step(id, operation, step, key)?;

@@ -27,6 +27,11 @@ impl InvariantChecker {
         let Body::Batch { epoch, .. } = &entry.entry.body else {
             return Ok(());
         };
+        if let Some(run) = entry.entity_begun_by_retry() {
+            self.check_new_generation(&run.id, IfEnded::NewGeneration, run.generation, true)?;
+            let observed = ObservedRun::new(run.digest, run.workflow.clone(), run.generation);
+            self.runs.insert(run.id.clone(), observed);
+        }
         let commands = entry.commands().iter().zip(&entry.applied.replies);
         for (number, (command, reply)) in commands.enumerate() {
             self.observe_children(entry, number)?;

@@ -219,7 +219,7 @@ fn check_stored(
     require!(
         is_stored || operation.is_none_or(|operation| operation.step().is_none()),
         "S1",
-        "the output of step {number} was accepted, but is not in the journal of {id}"
+        "the output of step {number} was accepted, but is not in the journal of {id}, which got {rows:?}"
     );
     Ok(())
 }

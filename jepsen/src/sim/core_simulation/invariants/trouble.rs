@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use holdfast_scheduler::{
-    entry::ClientCommand,
+    entry::{ClientCommand, RunAction},
     ids::{Name, RunId},
     reply::{Reply, Status},
     rows::{Key, Row},
     values::run::{FinishedRun, Mode, Run},
+    views::AnyRun,
 };
 use serde::Deserialize;
 
@@ -120,6 +121,13 @@ impl ObservedTrouble {
 }
 
 impl Observation<'_> {
+    fn has_unfinished_delete(&self) -> bool {
+        self.client_commands().any(|(command, reply)| {
+            matches!(command, ClientCommand::ChangeRun(RunAction::Delete, _))
+                && matches!(reply, Reply::Processed { .. })
+        })
+    }
+
     pub(super) fn adds_notice_to(&self, id: &RunId) -> bool {
         self.writes.iter().any(|write| {
             matches!(&write.key, Key::Notice(list, ..) if list == id) && write.after.is_some()
@@ -143,6 +151,13 @@ impl InvariantChecker {
                 && entry.deletes_by_hand(&run.id)
             {
                 self.delete_notices(run);
+            }
+            // A deletion in several commands begins with the notices.
+            if let (Key::Notice(_, about, _), None) = (&write.key, &write.after)
+                && entry.has_unfinished_delete()
+                && let Some(AnyRun::Final(run)) = entry.run(about)
+            {
+                self.delete_notices(&run);
             }
         }
         let (mut due, mut added) = (Vec::new(), Vec::new());
