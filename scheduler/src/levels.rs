@@ -322,3 +322,5 @@ pub const NOTICES_WITHOUT_DETAILS: FeatureLevel = RELEASE_0_5_0;
 pub const DISPLAY_NAMES: FeatureLevel = RELEASE_0_5_0;
 /// A run that gets another version in the command that ends it is listed under that version.
 pub const LAST_VERSION_INDEXED: FeatureLevel = RELEASE_0_5_0;
+/// The output of a late report is stored before its run resumes.
+pub const LATE_OUTPUT_BEFORE_RESUME: FeatureLevel = RELEASE_0_5_0;

@@ -93,6 +93,32 @@ fn a_run_continues_if_the_last_of_three_silent_workers_reports_after_all() {
 }
 
 #[test]
+fn a_late_output_is_stored_although_the_run_fails_as_it_resumes() {
+    for (level, is_stored) in [(levels::NEWEST, true), (levels::RELEASE_0_4_0, false)] {
+        let mut story = Story::with_level(level);
+        let driver = story.worker("driver");
+        let id = story.start("order-1");
+        let mut drive = story.drive(&id, driver);
+        let mut local = step("charge");
+        local.certainty = Certainty::AtMostOnce;
+        local.retry.give_up = GiveUp::Compensate;
+        let steps = [mail(Certainty::AtLeastOnce), local].map(OperationKind::Step);
+        story.advance(&mut drive, vec![], steps.to_vec());
+        lose(&mut story, &id, "p1");
+        lose(&mut story, &id, "p2");
+        let last = lose(&mut story, &id, "p3");
+        assert_eq!(story.status(&id), Status::Quarantined);
+
+        assert_eq!(report(&mut story, &id, last, sent()), Reported::Accepted);
+        assert_eq!(story.status(&id), Status::Failed);
+        let output = (OperationNo(0), Outcome::Done(bytes("\"sent\"")));
+        let journal = story.journal(&id);
+        let has_output = journal.iter().any(|row| row.outcomes.contains(&output));
+        assert_eq!(has_output, is_stored);
+    }
+}
+
+#[test]
 fn a_late_failure_counts_once_and_is_retried_by_the_policy() {
     let (mut story, id) = waiting_run(levels::NEWEST, mail(Certainty::AtLeastOnce));
     let attempts = |story: &Story| {

@@ -4,10 +4,9 @@
 
 use crate::{
     apply_context::ApplyContext,
-    commands::runs::change_run::resume_run,
     entry::{AttemptOutcome, StepResult, Work},
     ids::{Fence, OperationNo},
-    rows::{Fault, Rows},
+    rows::Rows,
     values::run::Run,
 };
 
@@ -41,17 +40,13 @@ pub fn work_that_may_report<R: Rows>(
         .then(|| Work::Undo(run.id.clone(), operation))
 }
 
-/// Takes back what has followed from the loss. If nothing else has stopped the run, it continues.
-pub fn take_back_loss<R: Rows>(
-    context: &mut ApplyContext<'_, R>,
-    run: &mut Run,
-    work: &Work,
-) -> Result<(), Fault> {
+/// Takes back what has followed from the loss. Returns whether the run has to resume, because only the loss has stopped it.
+pub fn take_back_loss<R: Rows>(context: &ApplyContext<'_, R>, run: &mut Run, work: &Work) -> bool {
     let Some(attempts) = run.attempts_mut(work) else {
-        return Ok(());
+        return false;
     };
     let (Some(lost), was_held) = (attempts.lost.take(), attempts.is_held()) else {
-        return Ok(());
+        return false;
     };
     attempts.failures = attempts.failures.saturating_sub(lost.is_failure.into()); // a person may have reset them
     if was_held {
@@ -65,8 +60,5 @@ pub fn take_back_loss<R: Rows>(
     let has_stopped_run =
         (was_held && run.is_paused_by_system()) || run.has_lost_too_many_workers();
     run.worker_failures.forget_suspects(); // this worker has not died
-    if has_stopped_run && !run.has_held_attempts() {
-        resume_run(context, run, "its worker has reported late")?;
-    }
-    Ok(())
+    has_stopped_run && !run.has_held_attempts()
 }

@@ -10,7 +10,7 @@ use crate::{
         calls::store_part,
         entities,
         limits::stopping_attempts,
-        runs::ending::store_or_finish,
+        runs::{change_run::resume_run, ending::store_or_finish},
         steps::{
             attempt_outcome::{finish_attempt, work_under_fence},
             failed_attempts,
@@ -26,6 +26,8 @@ use crate::{
     rows::{Fault, Rows, TypedRows},
     values::run::Run,
 };
+
+const REPORTED_LATE: &str = "its worker has reported late";
 
 pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Report) -> Result<Reply, Fault> {
     let result = &command.result;
@@ -59,17 +61,26 @@ pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Report) -> Re
         }
     }
     let failure = if is_late {
-        let failure = failed_attempts::reported_late(context, &mut run, &work, result)?;
-        take_back_loss(context, &mut run, &work)?;
-        failure
+        failed_attempts::reported_late(context, &mut run, &work, result)?
     } else {
         failed_attempts::reported(context, &run, &work, result)?
     };
+    let resumes = is_late && take_back_loss(context, &mut run, &work);
+    // Resuming can fail the run, which closes this step. So an output comes first. A failure comes last, because it may
+    // pause the run again.
+    let has_output = matches!(result.outcome, AttemptOutcome::Done(_));
+    let resumes_last = has_output && context.level >= levels::LATE_OUTPUT_BEFORE_RESUME;
+    if resumes && !resumes_last {
+        resume_run(context, &mut run, REPORTED_LATE)?;
+    }
     match work {
         Work::Undo(_, operation) => {
             finish_undo_attempt(context, &mut run, operation, &result.outcome)?;
         }
         Work::Step(..) | Work::Run(_) => finish_step(context, &mut run, result)?,
+    }
+    if resumes && resumes_last {
+        resume_run(context, &mut run, REPORTED_LATE)?;
     }
     failed_attempts::store(context, &mut run, failure);
     store_or_finish(context, run)?;
