@@ -31,7 +31,9 @@ int getaddrinfo(const char *name, const char *service, const struct addrinfo *hi
 int open64(const char *path, int flags, mode_t mode) {
   typeof(open64) *original = dlsym(RTLD_NEXT, "open64");
   const char *folder = getenv("TEST_OUTAGE_FOLDER");
-  if (folder && strstr(path, folder) == path && call_fails()) {
+  bool is_in_folder = folder && strstr(path, folder) == path;
+  while (is_in_folder && outage_is("folder-hangs")) usleep(50000);
+  if (is_in_folder && call_fails()) {
     errno = EIO;
     return -1;
   }

@@ -7,7 +7,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use holdfast::wire;
 use holdfast_local::proxy::{Link, Proxy};
 
 use super::{Access, PAYMENT, Shop};
@@ -116,23 +115,31 @@ async fn the_status_warns_while_the_folder_of_the_backups_hangs() {
     let shop = open_shop(&[]).await;
     // Any node may be the one that makes the backups.
     let outages = [1, 2, 3].map(|node| outage_of(&shop.test, node));
+    // Names still resolve, because a node may need a new connection to ask the others for their status.
     for outage in &outages {
-        std::os::unix::fs::symlink("hang", outage).unwrap();
+        std::os::unix::fs::symlink("folder-hangs", outage).unwrap();
     }
     // The warning comes after 30 seconds.
     for round in 0..4 {
         work_during_outage(&shop, &format!("round-{round}")).await;
     }
-    let warns = |status: &wire::ClusterStatusReply| {
-        status
-            .nodes
-            .iter()
-            .any(|node| node.backup_problem.contains("hangs"))
-    };
-    shop.wait_for_status("a warning", warns).await;
+    wait_for_warning_at_all_nodes(&shop, true).await;
     for outage in outages {
         fs::remove_file(outage).unwrap();
     }
-    shop.wait_for_status("no warning", |status| !warns(status))
-        .await;
+    wait_for_warning_at_all_nodes(&shop, false).await;
+}
+
+async fn wait_for_warning_at_all_nodes(shop: &Shop, is_shown: bool) {
+    let http = reqwest::Client::new();
+    for endpoint in shop.test.endpoints() {
+        let poll = async |_: &TestCluster| {
+            let request = http.get(format!("{endpoint}/api/v1/cluster"));
+            let response = request.bearer_auth(shop.key.as_ref()?).send().await.ok()?;
+            let status = response.error_for_status().ok()?.text().await.ok()?;
+            (status.contains("the place of the backups hangs") == is_shown).then_some(())
+        };
+        let what = format!("{endpoint} shows the warning: {is_shown}");
+        shop.test.wait_until(&what, poll).await;
+    }
 }
