@@ -42,7 +42,16 @@ pub struct TestCluster {
     /// One for each node, between the node and its workers; empty unless requested.
     pub proxies: Vec<Proxy>,
     folder: PathBuf,
-    _temporary: Option<tempfile::TempDir>,
+    _temporary: Option<KeptOnFailure>,
+}
+
+/// A temporary folder that stays if its test fails, because it has the logs.
+struct KeptOnFailure(tempfile::TempDir);
+
+impl Drop for KeptOnFailure {
+    fn drop(&mut self) {
+        self.0.disable_cleanup(std::thread::panicking());
+    }
 }
 
 pub struct ClusterOptions<'a> {
@@ -146,7 +155,7 @@ impl TestCluster {
             client,
             proxies,
             folder,
-            _temporary: temporary,
+            _temporary: temporary.map(KeptOnFailure),
         };
         if options.is_formed {
             test.form(options.partitions).await;
