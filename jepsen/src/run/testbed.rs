@@ -68,8 +68,9 @@ pub struct Testbed {
     worker_exits: AtomicU32,
     members: Arc<RwLock<Vec<Arc<Member>>>>,
     workers: Arc<RwLock<Vec<Arc<Process>>>>,
-    /// Former members. They are kept so that `tear_down` can end them, should anything start them again.
-    removed: Mutex<Vec<Arc<Member>>>,
+    /// Also the nodes that have not joined yet or were removed. The network has to know their connections, and
+    /// `tear_down` ends them.
+    all_nodes: Arc<RwLock<Vec<Arc<Member>>>>,
     sink: Process,
     sink_address: SocketAddr,
     fault_log: Arc<FaultLog>,
@@ -112,9 +113,8 @@ impl Testbed {
 
     pub fn remove_member(&self, id: u16, replacement: Option<Arc<Member>>) {
         let mut members = self.members.write();
-        let removed: Vec<Arc<Member>> = members.extract_if(.., |member| member.id == id).collect();
+        members.retain(|member| member.id != id);
         members.extend(replacement);
-        self.removed.lock().extend(removed);
     }
 
     /// A function with which clients look up the current nodes.
@@ -323,8 +323,7 @@ impl Testbed {
     /// Kills all nodes. All that they applied is in their taps by now, and a leader that is asked to stop would first
     /// try for seconds to hand over to nodes that are stopping as well.
     fn kill_nodes(&self) {
-        let mut nodes = self.members();
-        nodes.extend(self.removed.lock().drain(..));
+        let nodes = std::mem::take(&mut *self.all_nodes.write());
         // They are paused first, so that the last ones do not elect a leader while the others die.
         for node in &nodes {
             let _ = node.process.pause();

@@ -38,12 +38,12 @@ impl Testbed {
 
     /// A testbed in which only the sink is running.
     fn with_sink(options: Options, store: RunStore) -> Result<Self, SetupError> {
-        let members: Arc<RwLock<Vec<Arc<Member>>>> = Arc::default();
+        let all_nodes: Arc<RwLock<Vec<Arc<Member>>>> = Arc::default();
         let workers: Arc<RwLock<Vec<Arc<Process>>>> = Arc::default();
         let network = if options.has_sites {
             Network::with_sites()
         } else {
-            Network::create(options.network, known_processes(&members, &workers))
+            Network::create(options.network, known_processes(&all_nodes, &workers))
         };
         let network = network.map_err(system_error("the network cannot be created"))?;
         let port = free_port().map_err(system_error("there is no free port for the sink"))?;
@@ -66,9 +66,9 @@ impl Testbed {
             stalls: Mutex::default(),
             starvation: Mutex::default(),
             worker_exits: AtomicU32::new(0),
-            members,
+            members: Arc::default(),
             workers,
-            removed: Mutex::default(),
+            all_nodes,
             sink: Process::start(sink)?,
             sink_address,
             fault_log: FaultLog::new(fault_log, Arc::clone(&on_progress)),
@@ -121,7 +121,9 @@ impl Testbed {
             has_tap: self.has_tap,
             has_failpoints: !self.failpoints.is_empty(),
         };
-        Ok(Arc::new(Member::start(spec, &self.network)?))
+        let node = Arc::new(Member::start(spec, &self.network)?);
+        self.all_nodes.write().push(Arc::clone(&node));
+        Ok(node)
     }
 
     /// Starts a process with many workers. The caller has to stop it.
@@ -244,15 +246,15 @@ fn with_elapsed_time(on_progress: ProgressFn) -> ProgressFn {
 
 /// A function that lists the nodes and workers that are running.
 fn known_processes(
-    members: &Arc<RwLock<Vec<Arc<Member>>>>,
+    nodes: &Arc<RwLock<Vec<Arc<Member>>>>,
     workers: &Arc<RwLock<Vec<Arc<Process>>>>,
 ) -> KnownProcesses {
-    let (members, workers) = (Arc::clone(members), Arc::clone(workers));
+    let (nodes, workers) = (Arc::clone(nodes), Arc::clone(workers));
     Arc::new(move || {
-        let members = members.read().clone().into_iter();
-        let members = members.filter_map(|m| Some((m.name.clone(), m.process.pid()?)));
+        let nodes = nodes.read().clone().into_iter();
+        let nodes = nodes.filter_map(|n| Some((n.name.clone(), n.process.pid()?)));
         let workers = workers.read().clone().into_iter();
         let workers = workers.filter_map(|w| Some((w.name().to_string(), w.pid()?)));
-        members.chain(workers).collect()
+        nodes.chain(workers).collect()
     })
 }

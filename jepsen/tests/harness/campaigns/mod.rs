@@ -2,6 +2,7 @@
 
 mod prove;
 mod run;
+mod testbed;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
