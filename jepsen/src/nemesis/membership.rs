@@ -132,7 +132,8 @@ pub(super) async fn change(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut
     };
     let targets = [new.name.as_str(), old.name.as_str()];
     match remove(testbed, &old).await {
-        Ok(()) => fault.record(&targets, Healed, "the old node was removed"),
+        Ok(true) => fault.record(&targets, Healed, "the old node was removed"),
+        Ok(false) => fault.record(&[&new.name], Healed, "another fault has removed a node"),
         Err(error) => fault.record(&targets, Indeterminate, &error),
     }
 }
@@ -159,10 +160,13 @@ async fn add(leader: &Leader, new: &Member) -> Result<(), String> {
     reply.map(drop).map_err(message)
 }
 
-/// Removes a member from the cluster, and then stops its process.
-async fn remove(testbed: &Testbed, old: &Arc<Member>) -> Result<(), String> {
+/// Removes a member from the cluster and stops its process. Returns `false` if too few would remain.
+async fn remove(testbed: &Testbed, old: &Arc<Member>) -> Result<bool, String> {
     let deadline = Instant::now() + CHANGE_TIMEOUT;
     loop {
+        if testbed.members().len() <= usize::from(testbed.options.nodes) {
+            return Ok(false);
+        }
         let leader = testbed.leader(1).await.ok_or(NO_LEADER)?;
         let request = v1::RemoveNodeRequest {
             node: u64::from(old.id),
@@ -178,7 +182,7 @@ async fn remove(testbed: &Testbed, old: &Arc<Member>) -> Result<(), String> {
         }
     }
     stop_and_forget(testbed, old, None).await;
-    Ok(())
+    Ok(true)
 }
 
 /// Whether a node is a member. Other faults may keep the cluster without a leader, who alone knows that. If none answers
@@ -203,8 +207,10 @@ pub(super) async fn stop_and_forget(
     replacement: Option<Arc<Member>>,
 ) {
     let _permission = ExitPermission::grant(old);
-    // If it does not end in time it is killed, which makes no difference any more.
-    let _ = old.process.stop(STOP_TIMEOUT).await;
+    // A node that hangs is left to `tear_down`. While strace holds it, a kill would block the whole harness.
+    let _ = old.process.resume();
+    let _ = old.process.terminate();
+    let _ = old.process.wait_exit(STOP_TIMEOUT).await;
     testbed.remove_member(old.id, replacement);
 }
 
