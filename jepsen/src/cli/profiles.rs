@@ -131,7 +131,7 @@ fn with_three_partitions() -> [String; 4] {
 
 /// More work than the workers have room for, with one and with three partitions.
 fn with_capacity() -> impl Iterator<Item = String> {
-    // One fan-out or map fills all workers. At the rate of the others, their backlog would outlast the test run.
+    // One fan-out or map fills all workers. At the rate of the others, their backlog would take many minutes.
     let loads = [
         ("mix", 25, "throttle,flood"),
         ("fanout", 6, "kill-leader,kill-worker"),

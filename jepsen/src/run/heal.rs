@@ -16,6 +16,7 @@ use crate::nemesis::{complete_upgrade, restore_settings};
 use crate::records::Call;
 
 /// All workflow runs must end within this time (invariant L2). It leaves room for a debug build on a busy machine.
+/// Workers with a capacity may have a longer backlog, so for them it begins again whenever fewer runs are open than before.
 const FINAL_TIMEOUT: Duration = Duration::from_secs(60);
 /// Runs that only a person can continue are resumed this often, and cancelled if they still wait later. A run may stop
 /// only when the lease of a killed worker ends, which is some time after the repair.
@@ -116,15 +117,18 @@ pub(super) async fn wait_for_open_runs(testbed: &Arc<Testbed>, clients: &Arc<Cli
     let began = Instant::now();
     let mut resumed_at = Duration::ZERO;
     let mut were_cancelled = false;
+    let mut deadline = began + FINAL_TIMEOUT;
+    let mut fewest_open = u64::MAX;
     loop {
-        let open = open_runs(testbed).await;
-        if open == Some(0) {
-            return 0;
+        let open = open_runs(testbed).await.unwrap_or(u64::MAX);
+        if testbed.options.capacity.is_some() && open < fewest_open {
+            fewest_open = open;
+            deadline = Instant::now() + FINAL_TIMEOUT;
+        }
+        if open == 0 || Instant::now() > deadline {
+            return open;
         }
         let waited = began.elapsed();
-        if waited > FINAL_TIMEOUT {
-            return open.unwrap_or(u64::MAX);
-        }
         if waited > resumed_at + RESUME_INTERVAL {
             resumed_at = waited;
             resume_waiting_runs(testbed, &waited.as_secs().to_string()).await;
