@@ -338,6 +338,22 @@ test("a long loop of ticks is named although Node takes long to clean up after i
   assertNames(reason, "has blocked for 1 s at PLACE", "process.nextTick(again)");
 });
 
+test("a tick that a blocking function has queued does not continue its loop after the turn", async (t) => {
+  const bench = await Bench.open(t);
+  const roundsMax = 1000;
+  let rounds = 0;
+  function round(): void {
+    if (++rounds < roundsMax) process.nextTick(round);
+  }
+  function block(): void {
+    process.nextTick(round);
+    for (;;) JSON.stringify([]);
+  }
+  const reason = await bench.reason((cx) => Promise.all([cx.sleep(1), process.nextTick(block)]), 100);
+  assertNames(reason, "has blocked for 0.1 s at PLACE", "JSON.stringify([])");
+  assert.ok(rounds < roundsMax, "the loop has gone on");
+});
+
 test("under vitest the lines are right, and its worker threads get a message instead of the line of a block", async (t) => {
   const vitest = new URL("../node_modules/vitest/vitest.mjs", import.meta.url);
   const cwd = fileURLToPath(new URL("wrong-code", import.meta.url));

@@ -128,6 +128,8 @@ export class WorkflowFunction {
       const { thread, number, blockedAfterMs } = this.surroundings;
       thread?.enterTurn({ id: this.callId, function: number, run: this.start.run, blockedAfterMs });
     });
+    // After a termination, Node runs the next immediate before the ticks that are left. They belong to this turn.
+    setImmediate(() => {});
     setImmediate(() => {
       this.surroundings.thread?.leaveTurn();
       guard.leave(this);
