@@ -11,6 +11,7 @@ import { createRequire } from "node:module";
 import { type AddressInfo, connect, Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { nextTick } from "node:process";
 import { type TestContext, test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
@@ -311,6 +312,7 @@ test("a wait that has lost Promise.race is named before it takes the signal of t
 test("a function that blocks is ended and named, and the process goes on", async (t) => {
   const bench = await Bench.open(t);
   const tick = () => process.nextTick(tick);
+  const imported = () => nextTick(imported);
   async function spin(): Promise<void> {
     for (;;) await null;
   }
@@ -321,6 +323,7 @@ test("a function that blocks is ended and named, and the process goes on", async
     ["for (;;) JSON", compute],
     ["for (;;) await", spin],
     ["process.nextTick(tick)", tick],
+    ["nextTick(imported)", imported],
     ["Atomics.wait", () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)],
   ];
   for (const [code, call] of cases) {

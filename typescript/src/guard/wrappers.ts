@@ -53,10 +53,6 @@ export class Swap {
     this.#createWrapper = createWrapper;
   }
 
-  get isApplied(): boolean {
-    return this.#holder !== undefined;
-  }
-
   apply(holder: object | undefined): void {
     const original = (holder as Record<string, unknown> | undefined)?.[this.#name];
     if (!holder || typeof original !== "function") return;

@@ -1,9 +1,9 @@
 // The functions that the watchdog calls on the main thread, on top of the stack of the code that blocks it.
 
+import { type AsyncHook, createHook } from "node:async_hooks";
 import { closeSync, writeSync } from "node:fs";
 import { context } from "../context.ts";
 import { unchecked } from "../guard/state.ts";
-import { Swap } from "../guard/wrappers.ts";
 import { report, warnOnce } from "../log.ts";
 import { type Callee, callSitesAbove, currentPlace, originOf, UNKNOWN_PLACE } from "../places.ts";
 import { killChildren } from "./children.ts";
@@ -14,16 +14,20 @@ const FRAMES_MAX = 100;
 /** Node has had these two functions for many years, but does not document them. */
 const internals = process as unknown as { reallyExit(code: number): never; _fatalException(error: Error): boolean };
 
-const ticks = new Swap("nextTick", (nextTick) => {
-  return function onlyForNode(...args) {
-    const [site] = callSitesAbove(onlyForNode, 1) ?? [];
-    if (originOf(site?.getFileName() ?? "") === "node") nextTick(...args);
-  };
-});
+/** A hook also sees the calls of a program that has imported `nextTick` by name, which a wrapper would miss. */
+let tickHook: AsyncHook | undefined;
+
+/** Empties a new tick, unless Node has queued it for itself. */
+function dropTick(_id: number, type: string, _trigger: number, tick: { callback?: () => void }): void {
+  if (type !== "TickObject") return;
+  const [_nextTick, caller] = (callSitesAbove(dropTick, FRAMES_MAX) ?? []).filter((site) => !callsHook(site));
+  if (originOf(caller?.getFileName() ?? "") !== "node") tick.callback = () => {};
+}
 
 /** Undoes what `breakTurn` has changed in the process. */
 export function endInspection(): void {
-  ticks.undo();
+  tickHook?.disable();
+  tickHook = undefined;
 }
 
 export function createInspection(slots: Int32Array, placesOfSteps: ReadonlyMap<number, string>): Inspection {
@@ -47,8 +51,8 @@ export function createInspection(slots: Int32Array, placesOfSteps: ReadonlyMap<n
     const why = `it ${describeBlocking(breakTurn, blockedMs)}`;
     owner.breakWith(why);
     // Termination empties the queue of microtasks but not that of ticks, so a loop of ticks has to run dry first.
-    if (!ticks.isApplied) {
-      ticks.apply(process);
+    if (!tickHook) {
+      tickHook = createHook({ init: dropTick }).enable();
       return "resume";
     }
     // Node aborts if a callback ends without leaving its async context, except after an uncaught exception. The guard
