@@ -18,9 +18,9 @@ pub struct ProcessBug {
     pub invariants: &'static [&'static str],
 }
 
-/// Clients send requests to all nodes while one of them is cut off from the other two.
-const PARTITION: &str = "--workload register --nemesis partition --nemesis-interval 4s --duration 20s --rate 80 \
-                         --workers 2 --clients 6";
+/// Clients send requests to all nodes while one of them is behind. Only a few reads ask it for a run that it lacks.
+const LAGGING: &str = "--workload register --nemesis slow-net --nemesis-interval 4s --duration 90s --rate 80 \
+                       --workers 2 --clients 6";
 
 /// More runs wait than the workers have room for, and some of them have parallel steps.
 const BACKLOG: &str = "--workload mix --nemesis flood --sparse --duration 12s --rate 15 --nodes 1 --workers 3 --capacity 2";
@@ -32,7 +32,7 @@ const EVENTS: &str = "--workload events --nemesis kill-leader --nemesis-interval
 pub const PROCESS_BUGS: &[ProcessBug] = &[
     ProcessBug {
         name: "ack-before-commit",
-        arguments: "--workload submit --nemesis kill-leader --nemesis-interval 4s --duration 20s --rate 80 \
+        arguments: "--workload submit --nemesis partition --nemesis-interval 4s --duration 20s --rate 80 \
                     --workers 2 --clients 6",
         invariants: &["S1"],
     },
@@ -44,17 +44,17 @@ pub const PROCESS_BUGS: &[ProcessBug] = &[
     },
     ProcessBug {
         name: "follower-read-no-barrier",
-        arguments: PARTITION,
+        arguments: LAGGING,
         invariants: &["S11"],
     },
     ProcessBug {
         name: "not-found-from-follower",
-        arguments: PARTITION,
+        arguments: LAGGING,
         invariants: &["S11"],
     },
     ProcessBug {
         name: "timer-on-local-clock",
-        arguments: "--workload timers --nemesis clock --nemesis-interval 5s --duration 25s --rate 40 \
+        arguments: "--workload timers --nemesis clocks --nemesis-interval 5s --duration 25s --rate 40 \
                     --workers 2 --clients 6",
         invariants: &["S26", "S13"],
     },
