@@ -21,8 +21,13 @@ from hypothesis.internal.conjecture import providers
 from holdfast import BadValue, _values
 from holdfast._values.plain import Writing
 
-# Threads that other tests have left may use the module `random`, for which Hypothesis would blame the strategies.
-pytestmark = [pytest.mark.quick, pytest.mark.filterwarnings("ignore:Do not use the `random` module")]
+pytestmark = [
+    pytest.mark.quick,
+    # Threads that other tests have left may use the module `random`, for which Hypothesis would blame the strategies.
+    pytest.mark.filterwarnings("ignore:Do not use the `random` module"),
+    # After the `gc.freeze()` of conftest.py, Hypothesis cannot find its own reference to its generator.
+    pytest.mark.filterwarnings("ignore:It looks like `register_random` was passed"),
+]
 
 T = TypeVar("T")
 SEEDED = settings(max_examples=300, derandomize=True, database=None, deadline=None, suppress_health_check=HealthCheck)
