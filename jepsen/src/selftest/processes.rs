@@ -18,8 +18,8 @@ pub struct ProcessBug {
     pub invariants: &'static [&'static str],
 }
 
-/// Clients send requests to all nodes while one of them is behind. Only a few reads ask it for a run that it lacks.
-const LAGGING: &str = "--workload register --nemesis slow-net --nemesis-interval 4s --duration 90s --rate 80 \
+/// Clients send requests to all nodes while one of them applies no entries.
+const LAGGING: &str = "--workload register --nemesis hanging-state --nemesis-interval 4s --duration 30s --rate 80 \
                        --workers 2 --clients 6";
 
 /// More runs wait than the workers have room for, and some of them have parallel steps.
