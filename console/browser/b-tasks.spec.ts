@@ -68,13 +68,16 @@ test('a click on Resume hits the run below the pointer, even if another one gets
   await page.goto(`${API}/waits`);
   const row = page.locator('.items li', { hasText: 'aimed-at' });
   await row.getByRole('button', { name: 'Resume' }).hover();
-  const update = page.waitForResponse(async (response) => {
-    if (!/status=paused/.test(response.url())) return false;
-    // The browser has no body of a response that the page has given up.
-    return /stuck-later/.test(await response.text().catch(() => ''));
+  // Chromium can lose the body of a response that the page reads as a stream, so `waitForResponse` cannot check it.
+  let pausedRuns = '';
+  await page.route(/status=paused/, async (route) => {
+    const response = await route.fetch();
+    await route.fulfill({ response });
+    pausedRuns = await response.text();
   });
   await getStuck('stuck-later');
-  await update;
+  await expect.poll(() => pausedRuns).toContain('stuck-later');
+  await page.unrouteAll({ behavior: 'wait' });
   await page.mouse.down();
   await page.mouse.up();
   await expect(page.getByText('Resumed aimed-at.')).toBeVisible();
