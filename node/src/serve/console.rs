@@ -1,7 +1,7 @@
 //! Serves the web console: the files of `console/dist`, which are part of the binary.
 //!
-//! A debug build reads the files from the folder instead. The content security policy allows pages
-//! to load files and scripts from this node alone, and to call the API of any node of the cluster.
+//! The content security policy allows pages to load files and scripts from this node alone, and to
+//! call the API of any node of the cluster.
 
 use std::fmt::Write as _;
 
@@ -138,6 +138,8 @@ fn file_response(path: &str, file: &EmbeddedFile, policy: String, headers: &Head
 
 #[cfg(test)]
 mod tests {
+    use std::borrow::Cow;
+
     use super::*;
 
     fn get(path: &str, cached: Option<&str>) -> Response {
@@ -149,6 +151,13 @@ mod tests {
         let decoder = Some("https://decoder.example/decode");
         let uri = path.parse().unwrap();
         serve(&nodes, decoder, &Method::GET, &uri, &headers)
+    }
+
+    #[test]
+    fn a_program_that_is_not_optimized_needs_no_clone_to_serve_the_console() {
+        // The bytes of a file that was read from the disk would be owned.
+        let index = Files::get(INDEX).unwrap();
+        assert!(matches!(index.data, Cow::Borrowed(_)));
     }
 
     #[test]
