@@ -251,8 +251,7 @@ test-pip-git: ## installs the Python package with pip from a git repository, whi
 	scripts/try/pip-git
 test-debian-package: ## installs, starts, upgrades and removes the Debian package in a Debian system of its own (root)
 	@scripts/setup debootstrap systemd-nspawn:systemd-container dpkg-shlibdeps:dpkg-dev strip:binutils
-	$(ready)
-	$(program)
+	$(if $(PROGRAMS),,$(ready); $(program))
 	scripts/try/debian $(bin)
 test-container-image: ## packs the container image, and audits orders on three nodes in it while the leader is killed (root; ENGINE=docker)
 	@export ENGINE=$(or $(ENGINE),podman)
