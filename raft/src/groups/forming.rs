@@ -127,9 +127,9 @@ impl<M: Machine> Groups<M> {
     ) -> Result<Formed, FormError> {
         let this = Arc::clone(self);
         let name = name.to_owned();
-        let forming = self
-            .runtime
-            .spawn(async move { this.init_cluster(&name, partitions, nodes).await });
+        let forming = self.runtime.spawn(async move {
+            repeat_if_taken(|| this.init_cluster(&name, partitions, nodes.clone())).await
+        });
         forming
             .await
             .map_err(|cause| FormError::Refused(format!("init was interrupted: {cause}")))?
@@ -457,6 +457,18 @@ impl<M: Machine> Groups<M> {
         let mut peer = self.client_of(address, CALL_TIMEOUT).ok()?;
         let reply = peer.probe(Request::new(request)).await.ok()?;
         Some(reply.into_inner())
+    }
+}
+
+/// If a node is slow, the client sends the same init to another one. Both may find the nodes empty, but only one can
+/// store its cluster. At its second attempt, the other finds that cluster, and continues with it if it is the same.
+pub(super) async fn repeat_if_taken<F>(attempt: impl Fn() -> F) -> Result<Formed, FormError>
+where
+    F: Future<Output = Result<Formed, FormError>>,
+{
+    match attempt().await {
+        Err(FormError::Taken { .. }) => attempt().await,
+        result => result,
     }
 }
 

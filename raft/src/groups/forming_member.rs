@@ -149,6 +149,8 @@ impl<M: Machine> FormingService for Forming<M> {
         if let Some(from) = from.filter(|_| request.continues) {
             groups.give_way_to(from).await;
         }
+        // An init clears this last. If it were read later, the node might seem to have neither a backup nor a log.
+        let restored = groups.restored();
         let reservation = groups.reservation();
         let is_member = |id| {
             reservation
@@ -166,7 +168,7 @@ impl<M: Machine> FormingService for Forming<M> {
             api_address: groups.settings.api_address.clone(),
             level: M::LEVEL_MAX,
             reservation: reservation.map(|r| r.to_wire()),
-            restored: groups.restored().map(|restored| wire::Restored {
+            restored: restored.map(|restored| wire::Restored {
                 summary: Bytes::new(),
                 ..restored.to_wire()
             }),

@@ -16,7 +16,7 @@ use crate::peer::identity::Reservation;
 use crate::platform;
 use crate::restored::Restored;
 
-use super::forming::Probed;
+use super::forming::{Probed, repeat_if_taken};
 use super::{FormError, Formed, Groups, InitMember};
 
 impl<M: Machine> Groups<M> {
@@ -37,8 +37,8 @@ impl<M: Machine> Groups<M> {
     ) -> Result<Formed, FormError> {
         let this = Arc::clone(self);
         let forming = self.runtime.spawn(async move {
-            this.init_restored_cluster(name, nodes, skipped_indexes)
-                .await
+            let init = || this.init_restored_cluster(name.clone(), nodes.clone(), skipped_indexes);
+            repeat_if_taken(init).await
         });
         forming
             .await

@@ -117,6 +117,14 @@ async fn of_two_concurrent_inits_at_most_one_forms_a_cluster_and_the_other_names
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_init_that_reaches_two_nodes_at_once_succeeds_at_both() {
+    let cluster = Cluster::start_nodes(3, NodeOptions::default()).await;
+    let (first, second) = tokio::join!(init(&cluster, 2, "test", 1), init(&cluster, 3, "test", 1));
+    assert_eq!(first.unwrap().reservation, second.unwrap().reservation);
+    cluster.propose(1, &add(new_id())).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_abandoned_init_does_not_affect_the_next_one() {
     let mut cluster = Cluster::start_nodes(2, NodeOptions::default()).await;
     let options = NodeOptions {

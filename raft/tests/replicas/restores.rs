@@ -44,9 +44,9 @@ async fn restore(
     detached.detach(restored).unwrap()
 }
 
-async fn init_restored(cluster: &Cluster) -> Result<Formed, FormError> {
+async fn init_restored(cluster: &Cluster, node: u64) -> Result<Formed, FormError> {
     let members = cluster.nodes.iter().map(Node::init_member).collect();
-    let groups = cluster.nodes[0].groups();
+    let groups = cluster.node(node).groups();
     groups.init_restored(None, members, SKIPPED_INDEXES).await
 }
 
@@ -70,7 +70,7 @@ async fn a_node_that_was_started_before_its_restore_is_refused_and_says_what_to_
     let mut node = Node::new(1, NodeOptions::default(), &new.running).await;
     node.start().await;
     new.nodes.push(node);
-    let refused = init_restored(&new).await.unwrap_err().to_string();
+    let refused = init_restored(&new, 1).await.unwrap_err().to_string();
     assert!(refused.contains("no data of a backup"), "{refused}");
     assert!(refused.contains("holdfast restore"), "{refused}");
 }
@@ -107,7 +107,7 @@ async fn nodes_with_a_checkpoint_and_the_entries_after_it_form_a_new_cluster_tha
     let refused = new.nodes[0].groups().init("test", 1, members).await;
     let refused = refused.unwrap_err().to_string();
     assert!(refused.contains("--from-restore"), "{refused}");
-    let refused = init_restored(&new).await.unwrap_err().to_string();
+    let refused = init_restored(&new, 4).await.unwrap_err().to_string();
     assert!(refused.contains("restore all nodes"), "{refused}");
 
     let last = new.node_mut(6);
@@ -115,10 +115,10 @@ async fn nodes_with_a_checkpoint_and_the_entries_after_it_form_a_new_cluster_tha
     last.wipe_disk();
     restore(last.folder(), &checkpoint, &later, &reservation).await;
     last.start().await;
-    let formed = init_restored(&new).await.unwrap().reservation;
+    let formed = init_restored(&new, 4).await.unwrap().reservation;
     assert_ne!(formed.genesis, reservation.genesis);
     assert_eq!(formed.namespace, reservation.namespace);
-    assert!(init_restored(&new).await.unwrap().already);
+    assert!(init_restored(&new, 4).await.unwrap().already);
 
     new.propose(1, &add(new_id())).await;
     new.node_mut(4).stop().await;
@@ -133,5 +133,33 @@ async fn nodes_with_a_checkpoint_and_the_entries_after_it_form_a_new_cluster_tha
     for node in &new.nodes {
         let read = node.replica(1).read(Freshness::Stale, count).await;
         assert_eq!(read.unwrap().0, 42, "node {}", node.id);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_init_that_reaches_two_restored_nodes_at_once_succeeds_at_both() {
+    let old = Cluster::form(1).await;
+    old.propose(1, &add(new_id())).await;
+    old.wait_agreed(1).await;
+    let checkpoint = old.node(1).groups().checkpoint().await.unwrap();
+    let reservation = old.node(1).groups().reservation().unwrap();
+    let mut new = Cluster {
+        nodes: Vec::new(),
+        running: RunningNodes::default(),
+    };
+    for id in 4..=6 {
+        let mut node = Node::new(id, NodeOptions::default(), &new.running).await;
+        restore(node.folder(), &checkpoint, &[], &reservation).await;
+        node.start().await;
+        new.nodes.push(node);
+    }
+
+    let (first, second) = tokio::join!(init_restored(&new, 5), init_restored(&new, 6));
+    assert_eq!(first.unwrap().reservation, second.unwrap().reservation);
+    new.propose(1, &add(new_id())).await;
+    new.wait_agreed(1).await;
+    for node in &new.nodes {
+        let read = node.replica(1).read(Freshness::Stale, count).await;
+        assert_eq!(read.unwrap().0, 2);
     }
 }
