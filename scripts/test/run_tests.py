@@ -21,8 +21,12 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from cpu_load import CpuLoad, CpuTime
+
 # Most tests start clusters and spend their time waiting, so each processor can run two of them.
 SLOTS = min(2 * len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else 4, 16)
+# On a slow or busy machine, so many clusters would starve each other until they lose their leaders.
+SLOTS_IF_SATURATED = SLOTS // 2
 TIME_LIMIT_S = 300
 COMPILER_TIME_LIMIT_S = 1200
 SLOW_S = 30
@@ -80,6 +84,7 @@ class RunningTest:
     def __init__(self, test: Test) -> None:
         self.test = test
         self.began = time.monotonic()
+        self._cpu_time_before = CpuTime.since_boot()
         # A pipe would stay open as long as any child of the test.
         self._output = tempfile.TemporaryFile()  # noqa: SIM115
         self._process = subprocess.Popen(
@@ -95,6 +100,11 @@ class RunningTest:
     def seconds(self) -> float:
         return time.monotonic() - self.began
 
+    @property
+    def conditions(self) -> str:
+        """Tells a slow test from a slow machine."""
+        return f"{self.seconds:.0f} s, {CpuTime.since_boot() - self._cpu_time_before}"
+
     def is_over(self) -> bool:
         return self._process.poll() is not None or self.seconds > self.test.time_limit_s
 
@@ -108,10 +118,10 @@ class RunningTest:
             output.seek(0)
             text = output.read().decode(errors="replace")
         if code is None:
-            return f"stopped after {self.seconds:.0f} s\n{text}"
+            return f"stopped after {self.conditions}\n{text}"
         # A program also ends with 0 if it has run no test, or if the test has ended the process.
         if code != 0 or "test result: ok. 1 passed" not in text:
-            return f"exit code {code}\n{text}"
+            return f"exit code {code} after {self.conditions}\n{text}"
         return None
 
 
@@ -143,15 +153,21 @@ def record_time(ended: RunningTest) -> None:
         times.write(f"{ended.seconds:.2f}\t{ended.test}\n")
 
 
+def has_room(test: Test, running: list[RunningTest], load: CpuLoad) -> bool:
+    slots = SLOTS_IF_SATURATED if load.is_saturated() else SLOTS
+    return not running or sum(other.test.slots for other in running) + test.slots <= slots
+
+
 def run(tests: list[Test]) -> list[Test]:
     """Runs the tests in their order, and returns those that have failed. None is repeated."""
     waiting = deque(tests)
     running: list[RunningTest] = []
     failed: list[Test] = []
+    load = CpuLoad()
     progress_at = time.monotonic()
     try:
         while waiting or running:
-            while waiting and sum(other.test.slots for other in running) + waiting[0].slots <= SLOTS:
+            while waiting and has_room(waiting[0], running, load):
                 running.append(RunningTest(waiting.popleft()))
             time.sleep(POLL_EVERY_S)
             for ended in [other for other in running if other.is_over()]:
@@ -161,7 +177,7 @@ def run(tests: list[Test]) -> list[Test]:
                     failed.append(ended.test)
                     print(f"FAILED {ended.test}: {failure}", flush=True)
                 elif ended.seconds > SLOW_S:
-                    print(f"slow   {ended.test}: {ended.seconds:.0f} s", flush=True)
+                    print(f"slow   {ended.test}: {ended.conditions}", flush=True)
             if time.monotonic() > progress_at + PROGRESS_EVERY_S:
                 progress_at = time.monotonic()
                 done = len(tests) - len(waiting) - len(running)
