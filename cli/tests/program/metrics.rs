@@ -14,7 +14,9 @@ use holdfast_local::cluster::{Process, ProcessSpec, free_port};
 use holdfast_node::metrics::catalogue::SECTIONS;
 use serde_json::Value;
 
-use crate::support::{ClusterOptions, TIMEOUT, TestCluster, root, worker_client, worker_kind};
+use crate::support::{
+    ClusterOptions, STEADY_LEADERS, TIMEOUT, TestCluster, root, worker_client, worker_kind,
+};
 
 const ORDER: Workflow<u32, u32> = Workflow::new("order");
 const SHIPMENT: Workflow<u32, ()> = Workflow::new("shipment");
@@ -275,7 +277,7 @@ async fn docs_metrics_md_lists_exactly_what_nodes_export_and_nothing_else_is_use
         ("HOLDFAST_RAFT__KEEP_ENTRIES", "10"),
     ];
     let test = TestCluster::start(ClusterOptions {
-        env: &small_log,
+        env: &[&small_log[..], &STEADY_LEADERS].concat(),
         tls: Some("accept"),
         ..ClusterOptions::default()
     })

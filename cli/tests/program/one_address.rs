@@ -11,8 +11,8 @@ use holdfast_local::{
 };
 
 use crate::support::{
-    ClusterOptions, CommandOutput, TIMEOUT, TestCluster, record, wait_for_mark, worker_client,
-    worker_name,
+    ClusterOptions, CommandOutput, STEADY_LEADERS, TIMEOUT, TestCluster, record, wait_for_mark,
+    worker_client, worker_name,
 };
 use balancer::Balancer;
 
@@ -159,7 +159,7 @@ async fn finish_held_step_in_its_first_attempt(test: &TestCluster) {
 async fn one_address_is_enough_for_workers_clients_and_commands_with_three_partitions() {
     let options = ClusterOptions {
         partitions: 3,
-        env: &LONG_LEASES,
+        env: &[&LONG_LEASES[..], &STEADY_LEADERS].concat(),
         ..ClusterOptions::default()
     };
     let test = TestCluster::start(options).await;

@@ -35,6 +35,13 @@ pub const RAFT_TIMES: [(&str, &str); 4] = [
     ("HOLDFAST_RAFT__ELECTION_MIN", "600ms"),
     ("HOLDFAST_RAFT__ELECTION_MAX", "1s"),
 ];
+/// For tests that depend on which node leads. With the times above, a starved machine elects other leaders.
+pub const STEADY_LEADERS: [(&str, &str); 4] = [
+    ("HOLDFAST_RAFT__HEARTBEAT", "500ms"),
+    ("HOLDFAST_RAFT__ELECTION_MIN", "4s"),
+    ("HOLDFAST_RAFT__ELECTION_MAX", "5s"),
+    ("HOLDFAST_LEASE__TERM", "15s"),
+];
 
 pub struct TestCluster {
     pub cluster: Cluster,

@@ -6,7 +6,9 @@ use holdfast::{Client, Cx, Fail, Step, StepCx, StepError, Worker, Workflow};
 use holdfast_local::cluster::Process;
 
 use super::{Prometheus, wait_sums};
-use crate::support::{ClusterOptions, TIMEOUT, TestCluster, root, worker_kind, worker_name};
+use crate::support::{
+    ClusterOptions, STEADY_LEADERS, TIMEOUT, TestCluster, root, worker_kind, worker_name,
+};
 
 const BOOK: Workflow<u32, ()> = Workflow::new("book");
 const PRINT: Workflow<(), ()> = Workflow::new("print");
@@ -50,6 +52,7 @@ pub(super) fn worker(client: &Client) -> Worker {
 async fn cluster_without_workers() -> TestCluster {
     let test = TestCluster::start(ClusterOptions {
         partitions: 2,
+        env: &STEADY_LEADERS,
         ..ClusterOptions::default()
     })
     .await;
