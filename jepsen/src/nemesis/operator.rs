@@ -24,7 +24,7 @@ use crate::clock::monotonic_ns;
 use crate::dice::Dice;
 use crate::load::{ApiClient, Clients, PLAY, with_timeout};
 use crate::records::FaultStatus::{Healed, Indeterminate, Installed, Skipped};
-use crate::run::{Injection, Leader, Member, Reservation, Testbed};
+use crate::run::{Injection, Leader, Member, Reservation, SetupError, Testbed};
 
 const RESERVE_INTERVAL: Duration = Duration::from_millis(250);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -34,6 +34,9 @@ const ACKNOWLEDGE_TIMEOUT: Duration = Duration::from_secs(20);
 /// A node queries its peers before it refuses. This is long enough for a debug build on a busy machine.
 const REFUSE_TIMEOUT: Duration = Duration::from_secs(30);
 const RECOVER_TIMEOUT: Duration = Duration::from_secs(30);
+const READY_TIMEOUT: Duration = Duration::from_secs(5);
+/// A node notes once a second that its cluster works.
+const WORKING_TIME: Duration = Duration::from_secs(2);
 /// How long a node that must not serve is watched.
 const REFUSAL_TIME: Duration = Duration::from_secs(4);
 /// A node waits for the others, which try the folder.
@@ -152,6 +155,9 @@ pub(super) async fn recover_needlessly(testbed: &Arc<Testbed>, fault: &Injection
         return;
     };
     let targets = [member.name.as_str()];
+    if wait_until_cluster_has_worked(testbed).await.is_err() {
+        return fault.record(&targets, Skipped, "a node is not ready");
+    }
     let _permission = ExitPermission::grant(&member);
     let t = monotonic_ns();
     let leader = testbed.leader(1).await;
@@ -183,6 +189,18 @@ pub(super) async fn recover_needlessly(testbed: &Arc<Testbed>, fault: &Injection
         testbed.log(&format!("{}: {cause}", member.name));
     }
     replace(testbed, fault, &member).await;
+}
+
+/// Restarted nodes name their last leader before they work again. A node that is recovered in that time rightly
+/// continues the cluster, so its replacement would delete what it has acknowledged.
+async fn wait_until_cluster_has_worked(testbed: &Testbed) -> Result<(), SetupError> {
+    for member in testbed.members() {
+        testbed
+            .wait_until_ok(&member, "/readyz", READY_TIMEOUT)
+            .await?;
+    }
+    tokio::time::sleep(WORKING_TIME).await;
+    Ok(())
 }
 
 /// Calls `holdfast recover` for a stopped node, and names the addresses at which the others accept connections.
