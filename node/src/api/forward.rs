@@ -2,8 +2,9 @@
 //!
 //! A forwarded call is never forwarded again. It names the one partition that it was forwarded for.
 
+mod shared_channels;
+
 use std::{
-    collections::HashMap,
     error::Error as _,
     sync::{
         Arc,
@@ -12,19 +13,17 @@ use std::{
     time::Duration,
 };
 
-use axum::http::{HeaderMap, uri::PathAndQuery};
-use holdfast_proto::{LARGE_MESSAGE_BYTES_MAX, tls::NodeTls};
+use axum::http::HeaderMap;
+use holdfast_proto::tls::NodeTls;
 use holdfast_raft::ProposeError;
-use parking_lot::Mutex;
 use prost::Message;
 use tonic::{
     Code, Request, Response, Status,
-    client::Grpc,
     metadata::MetadataMap,
     transport::{Channel, Endpoint},
 };
-use tonic_prost::ProstCodec;
 
+use self::shared_channels::SharedChannels;
 use super::{
     access::{Caller, forwarded_client, keyring::Keyring},
     status,
@@ -90,20 +89,6 @@ impl Method {
         });
         format!("/{}/{}", self.service, words.collect::<String>())
     }
-
-    /// Calls the method at another node, as the generated clients do.
-    async fn call<M, T>(self, channel: Channel, request: Request<M>) -> Result<Response<T>, Status>
-    where
-        M: Message + 'static,
-        T: Message + Default + 'static,
-    {
-        let path = PathAndQuery::try_from(self.path());
-        let path = path.map_err(|cause| Status::internal(cause.to_string()))?;
-        let mut client = Grpc::new(channel).max_decoding_message_size(LARGE_MESSAGE_BYTES_MAX);
-        let ready = client.ready().await;
-        ready.map_err(|cause| Status::unknown(format!("Service was not ready: {cause}")))?;
-        client.unary(request, path, ProstCodec::default()).await
-    }
 }
 
 /// A call of a method. It has all that another node needs to answer it instead.
@@ -138,8 +123,7 @@ impl<M> Call<M> {
 
 /// Connections to the API ports of the other nodes.
 pub struct Forwarder {
-    /// The connections by address and by the timeout of their calls.
-    channels: Mutex<HashMap<(String, Option<Duration>), Channel>>,
+    channels: SharedChannels,
     /// The certificate of this node. Without it, connections are not encrypted.
     pub(super) tls: Option<Arc<NodeTls>>,
     /// With it, this node proves that it belongs to the cluster.
@@ -169,26 +153,11 @@ impl Forwarder {
     pub fn new(tls: Option<Arc<NodeTls>>, keyring: Arc<Keyring>) -> Self {
         forwarded_streams().increment(0); // the metric exists before the first stream
         Self {
-            channels: Mutex::default(),
+            channels: SharedChannels::default(),
             stream_connections: Arc::default(),
             tls,
             keyring,
         }
-    }
-
-    fn channel(&self, address: &str, timeout: Option<Duration>) -> Result<Channel, Status> {
-        let key = (address.to_owned(), timeout);
-        if let Some(channel) = self.channels.lock().get(&key) {
-            return Ok(channel.clone());
-        }
-        let endpoint = endpoint(address)?;
-        let endpoint = match timeout {
-            Some(timeout) => endpoint.timeout(timeout),
-            None => endpoint,
-        };
-        let channel = self.connect(&endpoint);
-        self.channels.lock().insert(key, channel.clone());
-        Ok(channel)
     }
 
     fn connect(&self, endpoint: &Endpoint) -> Channel {
@@ -237,8 +206,8 @@ impl Forwarder {
         M: Message + 'static,
         T: Message + Default + 'static,
     {
-        let channel = self.channel(address, Some(CALL_TIMEOUT))?;
-        self.forward(channel, partition, call).await
+        self.forward(address, Some(CALL_TIMEOUT), partition, call)
+            .await
     }
 
     /// Like `call`, but waits as long as the client does: a new member may have to copy a large state.
@@ -252,13 +221,13 @@ impl Forwarder {
         M: Message + 'static,
         T: Message + Default + 'static,
     {
-        let channel = self.channel(address, None)?;
-        self.forward(channel, partition, call).await
+        self.forward(address, None, partition, call).await
     }
 
     async fn forward<M, T>(
         &self,
-        channel: Channel,
+        address: &str,
+        timeout: Option<Duration>,
         partition: u32,
         call: Call<M>,
     ) -> Result<Response<T>, Status>
@@ -266,10 +235,12 @@ impl Forwarder {
         M: Message + 'static,
         T: Message + Default + 'static,
     {
+        let connect = |endpoint: &Endpoint| self.connect(endpoint);
+        let channel = self.channels.get(address, timeout, connect)?;
         let mut request = Request::new(call.message);
         let has_proof = self.keyring.has_any_key();
         *request.metadata_mut() = self.metadata(partition);
-        let called = call.method.call(channel, request).await;
+        let called = channel.call(call.method, request).await;
         // A status that came over the wire has no source. A status with one was created on this
         // side of the connection.
         called.map_err(|status| match status.source() {
