@@ -38,7 +38,7 @@ use crate::adapter::types::{CoreSnapshot, CoreSnapshotMeta, CoreVote, Types, our
 use crate::peer::connections::Peer;
 use crate::peer::identity::addressed;
 use crate::state::{Blocks, PartReader, Progress, SnapshotData, SnapshotId};
-use crate::types::GroupId;
+use crate::types::{GroupId, NodeId};
 
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) use self::frames::{block_from_wire, trailer_from_wire};
@@ -101,6 +101,12 @@ impl Transfers {
     /// The last entry of `group` that may be purged, because the receiver of a snapshot needs the entries after it.
     pub(crate) fn purge_max(&self, group: GroupId) -> Option<u64> {
         self.offers.oldest_entry(group)
+    }
+
+    /// The last entry of the newest snapshot that `node` has got from this node. It is known before the snapshot leaves
+    /// `purge_max`, whereas openraft learns it only afterwards.
+    pub(crate) fn last_installed(&self, group: GroupId, node: NodeId) -> Option<u64> {
+        self.offers.last_installed(group, node)
     }
 
     /// The snapshot with which an interrupted transfer of this group can continue.

@@ -96,10 +96,8 @@ pub(crate) async fn maintain_log<M: Machine>(
         return;
     };
     let retention = groups.settings.log_retention;
-    // openraft would postpone the whole purge while it sends one of these entries, and then prefer a snapshot to them.
-    let replicated = groups.last_replicated(replica, &status).unwrap_or(u64::MAX);
-    let excess = groups.last_excess(group, &status).min(replicated);
-    let excess = excess.min(groups.purge_max(group, applied));
+    let excess = groups.last_excess(group, &status);
+    let excess = excess.min(groups.purge_max(replica, &status));
     let is_excess_unflushed = excess > status.snapshot.unwrap_or(0);
     let unflushed = applied.saturating_sub(status.snapshot.unwrap_or(0));
     let appended = groups.log.appended_bytes(group);
@@ -128,9 +126,9 @@ pub(crate) async fn maintain_log<M: Machine>(
         return;
     };
     let flushed = snapshot.min(persisted);
-    let unneeded = flushed.saturating_sub(retention.entries);
-    let unneeded = unneeded.min(replicated).max(excess);
-    let up_to = unneeded.min(flushed).min(groups.purge_max(group, applied));
+    let unneeded = flushed.saturating_sub(retention.entries).max(excess);
+    let purge_max = groups.purge_max(replica, &status);
+    let up_to = unneeded.min(flushed).min(purge_max);
     let purged = status.purged.unwrap_or(0);
     let entries_min = if excess > purged {
         1
@@ -236,12 +234,14 @@ impl<M: Machine> Groups<M> {
     }
 
     /// On the leader: the last entry that all followers have which make progress, and which need no snapshot anyway.
+    /// openraft would postpone the whole purge while it sends a later entry, and then prefer a snapshot to the entries.
     fn last_replicated(&self, replica: &Replica<M>, status: &Status) -> Option<u64> {
         let followers = status.replication.keys().copied().collect();
         let responding = replica.consensus.responding(&followers).into_iter();
         let mut known = self.bounds.followers.lock();
         let holding = responding.filter_map(|node| {
-            let (matched, since) = (status.replication[&node]?, Instant::now());
+            let installed = self.transfers.last_installed(replica.group(), node);
+            let (matched, since) = (status.replication[&node].max(installed)?, Instant::now());
             let current = Progress { matched, since };
             let progress = known.entry((replica.group(), node)).or_insert(current);
             if progress.matched != matched || Some(matched) >= status.applied {
@@ -253,11 +253,13 @@ impl<M: Machine> Groups<M> {
         holding.min()
     }
 
-    /// The last entry that neither an archive nor the receiver of a snapshot needs.
-    fn purge_max(&self, group: GroupId, applied: u64) -> u64 {
+    /// The last entry that no receiver of a snapshot, no follower and no archive needs.
+    fn purge_max(&self, replica: &Replica<M>, status: &Status) -> u64 {
+        // When a transfer ends, its receiver holds the log as a follower. In the other order, both could miss it.
         let holds = [
-            self.transfers.purge_max(group),
-            self.archived_up_to(group, applied),
+            self.transfers.purge_max(replica.group()),
+            self.last_replicated(replica, status),
+            self.archived_up_to(replica.group(), status.applied.unwrap_or(0)),
         ];
         holds.into_iter().flatten().min().unwrap_or(u64::MAX)
     }

@@ -25,9 +25,13 @@ pub struct StateCopy {
     pub progress: Progress,
 }
 
-/// The snapshots by group and last entry.
 #[derive(Default)]
-pub(super) struct Offers(Mutex<BTreeMap<(GroupId, u64), Offer>>);
+pub(super) struct Offers {
+    /// The snapshots by group and last entry.
+    kept: Mutex<BTreeMap<(GroupId, u64), Offer>>,
+    /// The last entry of the newest snapshot that each receiver has installed.
+    installed: Mutex<BTreeMap<(GroupId, NodeId), u64>>,
+}
 
 struct Offer {
     meta: CoreSnapshotMeta,
@@ -64,7 +68,7 @@ impl Offers {
     ) -> Transfer {
         let last = meta.last_log_id.as_ref().map_or(0, |id| id.index);
         let key = (group, last);
-        let mut offers = self.0.lock();
+        let mut offers = self.kept.lock();
         let offer = offers.entry(key).or_insert_with(|| Offer {
             meta: meta.clone(),
             blocks: blocks.restart(),
@@ -98,6 +102,10 @@ impl Offers {
         entries.next().map(|((_, last), _)| *last)
     }
 
+    pub(super) fn last_installed(&self, group: GroupId, node: NodeId) -> Option<u64> {
+        self.installed.lock().get(&(group, node)).copied()
+    }
+
     /// The nodes that copy the state of a group, including those whose transfer is interrupted.
     pub(super) fn copies(&self, group: GroupId) -> Vec<StateCopy> {
         let offers = self.without_outdated();
@@ -111,11 +119,11 @@ impl Offers {
     }
 
     pub(super) fn clear(&self) {
-        self.0.lock().clear();
+        self.kept.lock().clear();
     }
 
     fn without_outdated(&self) -> parking_lot::MutexGuard<'_, BTreeMap<(GroupId, u64), Offer>> {
-        let mut offers = self.0.lock();
+        let mut offers = self.kept.lock();
         offers.retain(|_, offer| {
             offer
                 .receivers
@@ -149,11 +157,14 @@ impl Transfer {
 
     /// The receiver has the whole snapshot, so no other attempt has to continue this one.
     pub(super) fn complete(mut self) {
+        let (group, last) = self.key;
+        let receiver = (group, self.node);
+        self.offers.installed.lock().insert(receiver, last);
         self.is_complete = true;
     }
 
     fn change_receiver(&self, change: impl FnOnce(&mut Receiver)) {
-        let mut offers = self.offers.0.lock();
+        let mut offers = self.offers.kept.lock();
         let offer = offers.get_mut(&self.key);
         if let Some(receiver) = offer.and_then(|offer| offer.receivers.get_mut(&self.node)) {
             change(receiver);

@@ -2,9 +2,12 @@
 
 mod large_rows;
 
-use std::{fs, time::Duration};
+use std::{
+    fs,
+    time::{Duration, Instant},
+};
 
-use holdfast_raft::{DiskUsage, GroupId, HeldLog, LogRetention, Profile};
+use holdfast_raft::{DiskUsage, GroupId, HeldLog, LogRetention, NodeId, Profile};
 use uuid::Uuid;
 
 use crate::support::{
@@ -252,7 +255,7 @@ async fn a_follower_that_was_away_briefly_needs_no_snapshot_even_if_disks_are_ne
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_snapshot_in_transfer_holds_the_log_and_the_node_says_so() {
+async fn the_receiver_of_a_snapshot_holds_the_log_without_a_gap_and_the_leader_says_so() {
     counters::start_recording();
     let mut cluster = Cluster::form_with(1, keeping(MIB)).await;
     let away = cluster.follower(1).await;
@@ -267,9 +270,19 @@ async fn a_snapshot_in_transfer_holds_the_log_and_the_node_says_so() {
     let is_sending = || counters::count("holdfast_raft_snapshot_sent_bytes_total") > 0;
     wait_until("the transfer has begun", is_sending).await;
 
-    store_mebibytes(&cluster, 2).await;
+    let next = store_mebibytes(&cluster, 2).await[0].index;
     assert!(leader.groups().held_log().snapshot_bytes >= 2 * MIB);
     leader.groups().limit_snapshots(100 * MIB);
+    // This loop never sleeps, because a gap at the end of the transfer could be very short.
+    let began = Instant::now();
+    loop {
+        let held = leader.groups().held_log();
+        if leader.status(1).replication[&NodeId(away)] >= Some(next) {
+            break;
+        }
+        assert_ne!(held, HeldLog::default());
+        assert!(began.elapsed() < TIMEOUT, "the follower never caught up");
+    }
     cluster.wait_agreed(1).await;
     assert_eq!(leader.groups().held_log().snapshot_bytes, 0);
 }
