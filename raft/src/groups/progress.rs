@@ -19,6 +19,7 @@ use crate::fitness::{
 };
 use crate::log::wait_for_sync;
 use crate::machine::Machine;
+use crate::peer::connections::Peers;
 use crate::replica::Replica;
 use crate::types::NodeId;
 
@@ -29,7 +30,8 @@ const IDLE_SYNC_AFTER: Duration = Duration::from_millis(400);
 impl<M: Machine> Groups<M> {
     /// Why this or another node is slow, if it is.
     pub fn slowness(&self, node: NodeId) -> Option<Slowness> {
-        self.peers.fitness.slowness(node)
+        let voters = || self.voters_of_all_groups();
+        slowness(&self.peers, self.settings.node, node, voters)
     }
 
     /// Makes a node wait longer until it is steady, because it has not kept the leadership.
@@ -85,8 +87,11 @@ impl<M: Machine> Groups<M> {
                 self.visit_meters(|_, _, meter| meter.restart());
             }
             self.publish(self.measure());
-            let reports = self.reports();
+            let reports = reports(&self.peers, self.settings.node);
             self.judge(&reports);
+            for peer in reports.0.keys().filter_map(|node| self.peers.find(*node)) {
+                peer.set_judged();
+            }
             for replica in self.replicas.borrow().iter() {
                 replica.consensus.pace_elections(&reports);
                 replica.check_if_left_behind();
@@ -138,15 +143,6 @@ impl<M: Machine> Groups<M> {
         });
     }
 
-    fn reports(&self) -> Reports {
-        let own = self.peers.fitness.measured.borrow().clone();
-        let peers = self.peers.all();
-        let others = peers
-            .iter()
-            .filter_map(|peer| Some((peer.node.id, peer.delays()?)));
-        Reports(others.chain([(self.settings.node, own)]).collect())
-    }
-
     fn judge(&self, reports: &Reports) {
         let fitness = &self.peers.fitness;
         let mut nodes = vec![self.settings.node];
@@ -185,7 +181,9 @@ impl<M: Machine> Groups<M> {
 impl<M: Machine> Replica<M> {
     /// Why this or another node is slow, if it is.
     pub fn slowness(&self, node: NodeId) -> Option<Slowness> {
-        self.consensus.peers.fitness.slowness(node)
+        let consensus = &self.consensus;
+        let voters = || consensus.voters();
+        slowness(&consensus.peers, consensus.this, node, voters)
     }
 
     /// Whether the disk of this node keeps its rows behind those of the others, so that readers should go there.
@@ -210,4 +208,26 @@ impl<M: Machine> Replica<M> {
         self.is_left_behind
             .send_if_modified(|was_behind| std::mem::replace(was_behind, is_behind) != is_behind);
     }
+}
+
+/// A peer counts as up with its first report. It is judged here until the next check, or it would seem to be well.
+fn slowness(
+    peers: &Peers,
+    this: NodeId,
+    node: NodeId,
+    voters: impl FnOnce() -> Vec<BTreeSet<NodeId>>,
+) -> Option<Slowness> {
+    if peers.find(node).is_some_and(|peer| peer.awaits_verdict()) {
+        return reports(peers, this).judge(node, &voters());
+    }
+    peers.fitness.slowness(node)
+}
+
+fn reports(peers: &Peers, this: NodeId) -> Reports {
+    let own = peers.fitness.measured.borrow().clone();
+    let all = peers.all();
+    let others = all
+        .iter()
+        .filter_map(|peer| Some((peer.node.id, peer.delays()?)));
+    Reports(others.chain([(this, own)]).collect())
 }

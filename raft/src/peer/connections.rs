@@ -78,6 +78,8 @@ struct Reported {
     disk_space: DiskSpace,
     delays: Vec<Delay>,
     at: Option<Instant>,
+    /// Whether the verdicts in `Fitness` include a report of this connection.
+    is_judged: bool,
 }
 
 impl Peer {
@@ -143,6 +145,17 @@ impl Peer {
         let reported = self.reported.lock();
         let is_working = reported.at?.elapsed() < PULSE_EVERY * 3 && reported.stopped.is_empty();
         is_working.then(|| reported.delays.clone())
+    }
+
+    /// Whether the node has connected since all nodes were last judged.
+    pub(crate) fn awaits_verdict(&self) -> bool {
+        let reported = self.reported.lock();
+        reported.at.is_some() && !reported.is_judged
+    }
+
+    pub(crate) fn set_judged(&self) {
+        let mut reported = self.reported.lock();
+        reported.is_judged = reported.at.is_some();
     }
 
     /// The connection broke. The node may come back with another clock and another release.

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
+use holdfast_proto::v1::Stage;
 use holdfast_raft::{NodeId, Profile, Slowness};
 
 use crate::support::{
@@ -120,6 +121,34 @@ async fn a_leader_stays_while_the_disks_of_both_followers_hang_and_knows_that_th
     drop(held);
     cluster.propose(1, &add(new_id())).await;
     cluster.wait_agreed(1).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_whose_disk_hangs_never_seems_well_after_its_connection_has_broken() {
+    let options = NodeOptions {
+        has_proxy: true,
+        ..NodeOptions::default()
+    };
+    let cluster = Cluster::form_with(1, options).await;
+    cluster.propose(1, &add(new_id())).await;
+    cluster.wait_agreed(1).await;
+    let (_, leader) = cluster.running.leader(1).unwrap();
+    let follower = cluster.node(cluster.follower(1).await);
+    let (id, proxy) = (NodeId(follower.id), follower.proxy.as_ref().unwrap());
+    let is_up = || {
+        let members = leader.member_health();
+        members.iter().any(|one| one.node == id && one.is_up)
+    };
+    let _held = hold_syncs(follower.folder());
+    let stage = || leader.slowness(id).map(|slowness| slowness.stage);
+    wait_until("its log is slow", || stage() == Some(Stage::Log)).await;
+    for _ in 0..5 {
+        proxy.set(Link::Down);
+        wait_until("the follower is down", || !is_up() && stage().is_none()).await;
+        proxy.set(Link::Up);
+        wait_until("the follower is up", is_up).await;
+        assert!(stage().is_some());
+    }
 }
 
 /// Measures how long it takes until a node other than `old_leader` applies a command.
