@@ -269,6 +269,17 @@ fn simultaneous_faults_are_removed_independently() {
 
 #[test]
 #[ignore = "needs root and namespaces: make test-namespaces"]
+fn a_process_can_have_a_longer_name_than_a_network_device() {
+    in_own_network(async |test: TestNetwork| {
+        let long = test.network.add_node("a-process-with-a-long-name");
+        let (mut near, mut far) = TestNetwork::connect(&test.n1, &long.unwrap()).await;
+        send(&mut near, 7).await;
+        assert_eq!(receive(&mut far).await, 7);
+    });
+}
+
+#[test]
+#[ignore = "needs root and namespaces: make test-namespaces"]
 fn packet_rules_cannot_break_a_connection_after_some_bytes() {
     in_own_network(async |test: TestNetwork| {
         let links = [link("n1", "n2")];

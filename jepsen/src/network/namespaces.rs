@@ -82,11 +82,7 @@ fn find_missing() -> Option<String> {
 fn try_everything() -> io::Result<()> {
     let other = NetworkNamespace::create()?;
     ip_batch(&packets::create_bridges())?;
-    ip_batch(&packets::connect_namespace(
-        "n1",
-        &other.path(),
-        DATA_BRIDGE,
-    ))?;
+    ip_batch(&packets::connect_namespace(2, &other.path(), DATA_BRIDGE))?;
     other.run_inside(|| {
         ip_batch(&packets::set_addresses(2))?;
         let hosts = [("a".to_string(), 2), ("b".to_string(), 3)].into();
@@ -162,10 +158,10 @@ impl Namespaces {
         let (space, number) = (NetworkNamespace::create()?, newest + 1);
         let site = Site::of(name).filter(|_| self.between_sites.is_some());
         let bridge = site.map_or_else(|| DATA_BRIDGE.to_owned(), Site::bridge);
-        ip_batch(&packets::connect_namespace(name, &space.path(), &bridge))?;
+        ip_batch(&packets::connect_namespace(number, &space.path(), &bridge))?;
         space.run_inside(|| ip_batch(&packets::set_addresses(number)))??;
-        wait_until_forwarding(name)?;
-        wait_until_forwarding(&format!("{name}c"))?;
+        wait_until_forwarding(&packets::data_device(number))?;
+        wait_until_forwarding(&packets::control_device(number))?;
         let host = Host {
             space,
             address: parse_address(&packets::data_address(number))?,
@@ -367,8 +363,8 @@ impl Namespaces {
         let table = std::fs::read_to_string("/proc/thread-self/net/dev").unwrap_or_default();
         let hosts = self.hosts.lock();
         let bytes = hosts
-            .keys()
-            .filter_map(|name| packets::bytes_sent(&table, name));
+            .values()
+            .filter_map(|host| packets::bytes_sent(&table, &packets::data_device(host.number)));
         bytes.sum()
     }
 
@@ -386,7 +382,7 @@ impl Namespaces {
         let host = self.host(name).ok_or(io::ErrorKind::NotFound)?;
         let inside = args("eth0");
         let at_process = host.space.run_inside(|| run_tc(&inside))?;
-        let at_bridge = run_tc(&args(name));
+        let at_bridge = run_tc(&args(&packets::data_device(host.number)));
         at_process.and(at_bridge)
     }
 

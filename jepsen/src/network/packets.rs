@@ -46,14 +46,25 @@ pub(super) fn create_bridges() -> String {
     )
 }
 
+/// The device that connects a host with the data network, at the bridge. It does not have the name of the process,
+/// because Linux allows only 15 bytes.
+pub(super) fn data_device(host: u8) -> String {
+    format!("data{host}")
+}
+
+pub(super) fn control_device(host: u8) -> String {
+    format!("control{host}")
+}
+
 /// Returns the input of `ip -batch` that connects the namespace at `path` with both bridges. The harness's namespace
 /// executes it.
-pub(super) fn connect_namespace(name: &str, path: &str, data_bridge: &str) -> String {
+pub(super) fn connect_namespace(host: u8, path: &str, data_bridge: &str) -> String {
+    let (data, control) = (data_device(host), control_device(host));
     format!(
-        "link add {name} type veth peer name eth0 netns {path}\n\
-         link add {name}c type veth peer name ctl0 netns {path}\n\
-         link set {name} master {data_bridge} up\n\
-         link set {name}c master control up\n"
+        "link add {data} type veth peer name eth0 netns {path}\n\
+         link add {control} type veth peer name ctl0 netns {path}\n\
+         link set {data} master {data_bridge} up\n\
+         link set {control} master control up\n"
     )
 }
 
