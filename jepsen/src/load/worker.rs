@@ -43,8 +43,6 @@ const THROTTLED_FOR: Duration = Duration::from_millis(100);
 const HERD_SLOTS: usize = 2;
 /// The time between the starts of two workers of a herd. They come at once only after they have lost their leader.
 const HERD_START_INTERVAL: Duration = Duration::from_millis(10);
-/// The lowest priority. Real workers have their own machines, but here their thousand threads would crowd out the nodes.
-const HERD_NICENESS: i32 = 19;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct WorkerConfig {
@@ -146,8 +144,6 @@ fn run_member_of_herd(
     state: Arc<WorkerState>,
     stop: impl Future<Output = ()>,
 ) -> Result<(), ClientError> {
-    // The threads of the worker inherit this.
-    rustix::process::setpriority_process(None, HERD_NICENESS).expect("a priority can be lowered");
     let runtime = Builder::new_current_thread().enable_all().build();
     runtime.expect("a runtime can be built").block_on(async {
         let client = Client::connect(&state.config.endpoints).await?;

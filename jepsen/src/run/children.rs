@@ -29,13 +29,18 @@ pub struct ChildCommand {
 impl ChildCommand {
     pub(super) fn spec(&self, name: &str, log: PathBuf, role: &ChildRole) -> ProcessSpec {
         let json = serde_json::to_string(role).unwrap_or_default();
-        let spec = ProcessSpec::new(name, &self.program, log)
-            .args(self.args.clone())
-            .env(CHILD_ROLE_VARIABLE, json);
-        match role {
-            ChildRole::Herd { .. } => spec.envs(HERD_ALLOCATOR),
-            ChildRole::Sink { .. } | ChildRole::Worker(_) => spec,
-        }
+        let spec = match role {
+            // Real workers have their own machines. Here, their thousand threads would crowd out the nodes, even with
+            // the highest niceness.
+            ChildRole::Herd { .. } => ProcessSpec::new(name, "chrt", log)
+                .args(["--idle", "0"])
+                .args([&self.program])
+                .envs(HERD_ALLOCATOR),
+            ChildRole::Sink { .. } | ChildRole::Worker(_) => {
+                ProcessSpec::new(name, &self.program, log)
+            }
+        };
+        spec.args(self.args.clone()).env(CHILD_ROLE_VARIABLE, json)
     }
 }
 
