@@ -30,6 +30,7 @@ pub mod run;
 #[cfg(all(feature = "run", feature = "sim"))]
 pub mod selftest;
 #[cfg(feature = "sim")]
+#[path = "../sim/src/lib.rs"]
 pub mod sim;
 #[cfg(feature = "run")]
 pub mod sink;

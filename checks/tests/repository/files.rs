@@ -44,7 +44,7 @@ fn uses_path(line: &str, path: &str) -> bool {
 
 /// The test harness treats Holdfast as a black box, except for its simulations in `sim/`.
 fn internals_in_harness(source: &Source) -> Vec<String> {
-    if !source.path.starts_with("jepsen/") || source.path.starts_with("jepsen/src/sim/") {
+    if !source.path.starts_with("jepsen/") || source.path.starts_with("jepsen/sim/") {
         return Vec::new();
     }
     let internals = ["holdfast_scheduler", "holdfast_raft", "holdfast_node"];
@@ -192,7 +192,7 @@ fn internals_are_found_in_the_harness() {
     let text = "//! x\nuse holdfast_node::serve;\n";
     let found = |path| internals_in_harness(&Source::new(path, text)).len();
     assert_eq!(found("jepsen/src/cluster.rs"), 1);
-    assert_eq!(found("jepsen/src/sim/tier_b.rs"), 0);
+    assert_eq!(found("jepsen/sim/src/tier_b.rs"), 0);
 }
 
 #[test]
