@@ -26,7 +26,7 @@ harness = $(if $(PROGRAMS),,$(program) --bin jepsen)
 jepsen = "$(programs)/jepsen"
 # The simulation of clusters replaces disks, networks and clocks at compile time, so it has a target folder of its own.
 simulated = export CARGO_TARGET_DIR="$${CARGO_TARGET_DIR:-target}/sim" RUSTFLAGS="--cfg holdfast_sim --cfg tokio_unstable"
-simulator_options = --profile sim -p holdfast-jepsen --no-default-features --features sim-cluster --bin jepsen-sim
+simulator_options = --profile sim -p holdfast-sim
 simulator = cargo build $(simulator_options)
 simulate = "$$CARGO_TARGET_DIR/sim/jepsen-sim"
 simulate_clusters = $(simulate) --jobs $(processors)
@@ -157,10 +157,13 @@ test-second-tier: ## runs the tests that `make test-all` has in addition to thos
 	@scripts/setup /proc $(python_with_venv)
 	$(ready)
 	scripts/test/tiers second
-test-long: ## runs the Rust tests that `make test-all` leaves out, because they compile a project or play a campaign of faults
+test-long: ## runs the Rust tests that `make test-all` leaves out, because they compile a project, or play a campaign of faults or of seeds
 	@scripts/setup /proc $(python)
 	$(ready)
 	scripts/test/rust --long
+	cargo test --workspace --all-features --test core_simulation -- --ignored
+	cargo test --workspace --all-features --test cluster_simulation
+	$(MAKE) --no-print-directory sim-core
 test-budgets: ## compares commands, rows, bytes, frames and allocations with their budgets (Node.js 20.19; UPDATE=1 changes them)
 	@scripts/setup $(python)
 	$(ready)
@@ -308,8 +311,10 @@ sim-short: ## simulates the core (SEEDS=0..2000), all scenarios, and whole clust
 	$(simulate) core $(if $(FOR),--seeds 0..50000 --for $(FOR),--seeds $(or $(SEEDS),0..2000))
 	$(simulate_clusters) --scenario all
 	$(simulate_clusters) --seeds $(or $(CLUSTERS),0..30)
-sim-ci: ## does the same with the few seeds that CI plays
+sim-ci: ## does the same with the few seeds that CI plays, and runs the short tests of the simulator
 	@$(MAKE) --no-print-directory sim-short SEEDS=0..200 CLUSTERS=0..5
+	$(simulated)
+	cargo test $(simulator_options) --test core_simulation
 test-guest-faults: ## briefly tests workers in Python and TypeScript under faults (Node.js 20.19)
 	@scripts/setup /proc $(python_with_venv)
 	$(ready)
@@ -354,7 +359,7 @@ sim: ## simulates the core (SEEDS=0..100000) and whole clusters (CLUSTERS=0..200
 	@[ "$$(uname)" != Linux ] || scripts/setup faketime
 	$(ready)
 	$(simulated)
-	cargo test --profile sim -p holdfast-jepsen --no-default-features --features sim-cluster --test sim_cluster
+	cargo test $(simulator_options) --test core_simulation --test cluster_simulation
 	$(simulator)
 	$(simulate) core --seeds $(or $(SEEDS),0..100000)
 	$(simulate_clusters) --seeds $(or $(CLUSTERS),0..200)

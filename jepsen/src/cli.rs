@@ -12,6 +12,7 @@ mod profiles;
 mod prove;
 mod run;
 pub mod selftest;
+mod sim;
 mod summary;
 mod verdict;
 
@@ -21,6 +22,7 @@ pub use self::list::List;
 pub use self::part::{PartArgs, SinkArgs};
 pub use self::prove::Prove;
 pub use self::run::Run;
+pub use self::sim::Sim;
 
 use holdfast_jepsen::terminal::{print_progress, print_results};
 // Times have the same forms as on the command line of Holdfast.

@@ -4,8 +4,7 @@ mod cli;
 
 use std::process::ExitCode;
 
-use clap::{Args, Parser, Subcommand, ValueEnum};
-use holdfast_jepsen::sim::{cluster_simulation, core_simulation};
+use clap::{Parser, Subcommand};
 
 /// Tests Holdfast: real processes under faults, simulations and checkers
 #[derive(Parser)]
@@ -13,35 +12,6 @@ use holdfast_jepsen::sim::{cluster_simulation, core_simulation};
 struct Cli {
     #[command(subcommand)]
     command: Command,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Tier {
-    /// The core alone
-    A,
-    /// A whole cluster in one thread; needs the binary `jepsen-sim`
-    B,
-}
-
-#[derive(Args)]
-struct Sim {
-    /// What to simulate
-    #[arg(long, value_enum, default_value = "a")]
-    tier: Tier,
-    #[command(flatten)]
-    seeds: core_simulation::command::Args,
-}
-
-impl Sim {
-    fn run(&self) -> ExitCode {
-        match self.tier {
-            Tier::A => core_simulation::command::run(&self.seeds),
-            Tier::B => {
-                cli::print_line(cluster_simulation::NOT_AVAILABLE);
-                ExitCode::from(cli::BAD_ARGUMENTS)
-            }
-        }
-    }
 }
 
 #[derive(Subcommand)]
@@ -62,8 +32,7 @@ enum Command {
     Report(cli::check::CheckArgs),
     Fuzz(cli::fuzz::Fuzz),
     Images(cli::images::Images),
-    /// Simulate random histories from seeds, and check the core after each log entry
-    Sim(Sim),
+    Sim(cli::Sim),
     Selftest(cli::selftest::Selftest),
 }
 
@@ -100,7 +69,7 @@ fn main() -> ExitCode {
         Command::Report(args) => return cli::check::report(&args),
         Command::Fuzz(fuzz) => return fuzz.run(),
         Command::Images(images) => return images.run(),
-        Command::Sim(sim) => return sim.run(),
+        Command::Sim(sim) => sim.run(),
         Command::Selftest(args) => return cli::selftest::run(&args, &runtime),
         Command::Run(run) => runtime.block_on(run.run()),
         Command::Prove(prove) => runtime.block_on(prove.run()),

@@ -3,7 +3,6 @@
 //! Each test runs on a thread in a network of its own. The tests need root, `ip`, `tc`, `ss` and `iptables`, so
 //! `make test-namespaces` runs them and not `make test`. There a machine without these is a failure.
 
-#![cfg(feature = "run")]
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 use std::io::ErrorKind;

@@ -38,14 +38,8 @@ COMPILING = (
     "cli/builds new::the_lints_of_a_new_project",
     "cli/builds new::the_tests_of_a_new_project",
 )
-# `make test-long` runs them, and the tests that play whole campaigns of faults. `make sim-ci` plays the saved
-# seeds with an optimized program.
-LONG = (
-    *COMPILING,
-    "jepsen/harness campaigns::",
-    "jepsen/harness sim::random_histories",
-    "jepsen/harness sim::seeds_that_failed_before",
-)
+# `make test-long` runs them, and the tests that play whole campaigns of faults.
+LONG = (*COMPILING, "jepsen/harness campaigns::")
 
 
 @dataclass(frozen=True)

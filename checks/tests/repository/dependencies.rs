@@ -42,10 +42,11 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str, Option<&str>)] = &[
     ("holdfast-jepsen", "holdfast", None),
     ("holdfast-jepsen", "holdfast-local", None),
     ("holdfast-jepsen", "holdfast-proto", None),
-    ("holdfast-jepsen", "holdfast-scheduler", Some("sim")),
-    ("holdfast-jepsen", "holdfast-codec", Some("sim")),
-    ("holdfast-jepsen", "holdfast-raft", Some("sim-cluster")),
-    ("holdfast-jepsen", "holdfast-node", Some("sim-cluster")),
+    ("holdfast-sim", "holdfast-codec", None),
+    ("holdfast-sim", "holdfast-node", None),
+    ("holdfast-sim", "holdfast-proto", None),
+    ("holdfast-sim", "holdfast-raft", None),
+    ("holdfast-sim", "holdfast-scheduler", None),
     ("holdfast-released", "holdfast", Some(TESTS_ONLY)),
     ("holdfast-budgets", "holdfast", None),
     ("holdfast-budgets", "holdfast-codec", None),
@@ -220,6 +221,15 @@ fn a_forbidden_dependency_is_found() {
     assert_eq!(found(in_tests), 1);
     assert_eq!(found(dependency("holdfast-node", "holdfast-raft")), 0);
     assert_eq!(found(dependency("holdfast", "tonic")), 0);
+}
+
+#[test]
+fn the_harness_may_use_neither_the_inside_of_the_cluster_nor_the_simulations() {
+    for name in ["scheduler", "codec", "raft", "node", "sim"] {
+        let (from, to) = ("holdfast-jepsen", format!("holdfast-{name}"));
+        let dependencies = [dependency(from, &to), dev_dependency(from, &to)];
+        assert_eq!(forbidden_dependencies(&dependencies).len(), 2, "{to}");
+    }
 }
 
 #[test]

@@ -70,6 +70,6 @@ fn the_server_has_no_features_for_tests() {
 
 #[test]
 fn the_features_for_tests_are_found_in_the_whole_workspace() {
-    let found = enabled("--workspace --all-features", FOR_TESTS);
+    let found = enabled("--workspace --all-features --edges=dev", FOR_TESTS);
     assert_eq!(found.len(), FOR_TESTS.len(), "{found:?}");
 }

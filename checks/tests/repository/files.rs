@@ -42,20 +42,16 @@ fn uses_path(line: &str, path: &str) -> bool {
     })
 }
 
-/// The test harness treats Holdfast as a black box, except for its simulations in `sim/`.
-fn internals_in_harness(source: &Source) -> Vec<String> {
-    if !source.path.starts_with("jepsen/") || source.path.starts_with("jepsen/sim/") {
+/// No command builds unit tests of the simulations, because that would compile them a second time.
+fn unit_tests_of_simulations(source: &Source) -> Vec<String> {
+    if !source.path.starts_with("jepsen/sim/src/") {
         return Vec::new();
     }
-    let internals = ["holdfast_scheduler", "holdfast_raft", "holdfast_node"];
-    source
-        .code()
-        .filter(|(_, line)| internals.iter().any(|name| line.contains(name)))
-        .map(|(number, line)| {
-            let path = &source.path;
-            format!("{path}:{number}: uses internals: {}", line.trim())
-        })
-        .collect()
+    find_lines(
+        source,
+        |line| line.contains("#[test]") || line.contains("#[tokio::test"),
+        "this test would never run; move it to jepsen/sim/tests",
+    )
 }
 
 /// Unit tests compile each public async function of their program, with everything that it calls. For the command line,
@@ -174,7 +170,7 @@ fn every_source_file_follows_the_rules() {
         // These tests plant violations.
         if !source.path.starts_with("checks/tests/repository/") {
             found.extend(misplaced_paths(&source));
-            found.extend(internals_in_harness(&source));
+            found.extend(unit_tests_of_simulations(&source));
             found.extend(public_async_functions(&source));
             found.extend(tasks_without_issue(&source));
             found.extend(stubs(&source));
@@ -188,11 +184,11 @@ fn every_source_file_follows_the_rules() {
 }
 
 #[test]
-fn internals_are_found_in_the_harness() {
-    let text = "//! x\nuse holdfast_node::serve;\n";
-    let found = |path| internals_in_harness(&Source::new(path, text)).len();
-    assert_eq!(found("jepsen/src/cluster.rs"), 1);
-    assert_eq!(found("jepsen/sim/src/tier_b.rs"), 0);
+fn a_unit_test_of_the_simulations_is_found() {
+    let text = "//! x\n#[test]\nfn a() {}\n";
+    let found = |path| unit_tests_of_simulations(&Source::new(path, text)).len();
+    assert_eq!(found("jepsen/sim/src/a.rs"), 1);
+    assert_eq!(found("jepsen/sim/tests/a.rs"), 0);
 }
 
 #[test]

@@ -5,8 +5,8 @@
 //! run of one build, and each seed needs its own process.
 //!
 //! `world` moves time and runs the phases of a seed. `plan` draws its configuration. These modules
-//! need `--cfg holdfast_sim --cfg tokio_unstable` and the feature `sim-cluster`, which only
-//! `make sim` sets. Every other build has just the interface in this file.
+//! need `--cfg holdfast_sim --cfg tokio_unstable`, which `make sim` sets. Every other build has just
+//! the interface in this file.
 
 use std::path::PathBuf;
 
@@ -15,29 +15,29 @@ pub use bug::Bug;
 mod bug;
 pub mod command;
 
-#[cfg(all(feature = "sim-cluster", holdfast_sim))]
+#[cfg(holdfast_sim)]
 mod checks;
-#[cfg(all(feature = "sim-cluster", holdfast_sim))]
+#[cfg(holdfast_sim)]
 mod clients;
-#[cfg(all(feature = "sim-cluster", holdfast_sim))]
+#[cfg(holdfast_sim)]
 mod disk_faults;
-#[cfg(all(feature = "sim-cluster", holdfast_sim))]
+#[cfg(holdfast_sim)]
 mod faults;
-#[cfg(all(feature = "sim-cluster", holdfast_sim))]
+#[cfg(holdfast_sim)]
 mod lasting_faults;
-#[cfg(all(feature = "sim-cluster", holdfast_sim))]
+#[cfg(holdfast_sim)]
 mod liveness;
-#[cfg(all(feature = "sim-cluster", holdfast_sim))]
+#[cfg(holdfast_sim)]
 mod node;
-#[cfg(all(feature = "sim-cluster", holdfast_sim))]
+#[cfg(holdfast_sim)]
 mod plan;
-#[cfg(all(feature = "sim-cluster", holdfast_sim))]
+#[cfg(holdfast_sim)]
 mod scenarios;
-#[cfg(all(feature = "sim-cluster", holdfast_sim, target_os = "linux"))]
+#[cfg(all(holdfast_sim, target_os = "linux"))]
 mod system_clock;
-#[cfg(all(feature = "sim-cluster", holdfast_sim))]
+#[cfg(holdfast_sim)]
 mod workers;
-#[cfg(all(feature = "sim-cluster", holdfast_sim))]
+#[cfg(holdfast_sim)]
 mod world;
 
 #[derive(Debug, Clone)]
@@ -88,26 +88,22 @@ pub struct Judged {
     pub requests: u64,
 }
 
-pub const NOT_AVAILABLE: &str = "this program was built without simulated disks and networks; \
+const NOT_AVAILABLE: &str = "this program was built without simulated disks and networks; \
 run `make sim`, which builds `jepsen-sim` with them";
 
-pub fn scenarios() -> &'static [&'static str] {
-    #[cfg(all(feature = "sim-cluster", holdfast_sim))]
-    return scenarios::NAMES;
-    #[cfg(not(all(feature = "sim-cluster", holdfast_sim)))]
-    return &[];
+/// What only a build with simulated disks and networks has.
+#[derive(Debug, Clone, Copy)]
+pub struct Simulator {
+    scenarios: &'static [&'static str],
+    /// Simulates one seed in this process. Returns an error for an unknown scenario, and for a trace
+    /// that cannot be written.
+    run_seed: fn(&SeedOptions) -> Result<SeedResult, String>,
 }
 
-/// Simulates one seed in this process.
-///
-/// Returns an error for an unknown scenario, for a trace that cannot be written, and in a
-/// program that was not built for this.
-pub fn run(options: &SeedOptions) -> Result<SeedResult, String> {
-    #[cfg(all(feature = "sim-cluster", holdfast_sim))]
-    return world::run(options);
-    #[cfg(not(all(feature = "sim-cluster", holdfast_sim)))]
-    {
-        let SeedOptions { .. } = options;
-        Err(NOT_AVAILABLE.to_owned())
-    }
-}
+#[cfg(holdfast_sim)]
+const SIMULATOR: Option<Simulator> = Some(Simulator {
+    scenarios: scenarios::NAMES,
+    run_seed: world::run,
+});
+#[cfg(not(holdfast_sim))]
+const SIMULATOR: Option<Simulator> = None;

@@ -21,8 +21,6 @@ mod recording_rows;
 mod seeds;
 mod shrink;
 mod swarm;
-#[cfg(test)]
-mod tests;
 mod violation;
 
 use std::{
@@ -34,13 +32,16 @@ use holdfast_scheduler::{
     apply::Applied,
     entry::{Body, Entry},
     ids::LogIndex,
+    memory_indexes::MemoryIndexes,
 };
 
 pub use campaign::{Campaign, CampaignResult, processor_count, run_campaign};
-pub use coverage::{Coverage, MILESTONES};
+pub use coverage::{Coverage, MILESTONES, Milestone};
 pub use describe::{describe_history, describe_seed};
+pub use group::AppliedEntry;
 pub use hunt::{HuntResult, hunt};
-pub use seeds::{PLANTED_SEEDS_FILE, kept_seeds, seeds_file, seeds_in};
+pub use recording_rows::RecordingRows;
+pub use seeds::{kept_seeds, seeds_file, seeds_in};
 pub use shrink::shrink;
 pub use swarm::Swarm;
 pub use violation::{INVARIANTS, Violation};
@@ -81,6 +82,18 @@ impl History {
             nodes: Nodes::default(),
             events: Vec::new(),
         }
+    }
+
+    pub fn events(&self) -> &[Event] {
+        &self.events
+    }
+
+    pub fn log(&self) -> &[AppliedEntry] {
+        &self.group.log
+    }
+
+    pub fn indexes(&self) -> &MemoryIndexes {
+        self.group.indexes()
     }
 
     /// Plays an event. Only entries have replies and effects.
@@ -146,8 +159,7 @@ pub fn play_seed(seed: u64) -> PlayedSeed {
 }
 
 /// Plays the history of a seed, and then lets every run end, whatever the seed says.
-#[cfg(test)]
-fn play_until_all_runs_end(seed: u64) -> PlayedSeed {
+pub fn play_until_all_runs_end(seed: u64) -> PlayedSeed {
     play_changed_seed(seed, |swarm| swarm.finishes_all_runs = true)
 }
 
@@ -227,7 +239,7 @@ fn count_commands(group: &Group) -> u64 {
 }
 
 /// Plays events again and makes every check after each of them.
-fn replay(events: &[Event], replay_every: usize) -> (Option<Violation>, History) {
+pub fn replay(events: &[Event], replay_every: usize) -> (Option<Violation>, History) {
     let checks = Checks {
         full_check_every: 1,
         encode_every: 1,
@@ -254,7 +266,8 @@ pub fn check_replays(seed: u64, restart_every: &[usize]) -> Result<(), Violation
         .try_for_each(|every| history.group.check_replay(*every))
 }
 
-fn play_without_checks(seed: u64) -> (Option<Violation>, History) {
+/// Plays the history of a seed without the expensive checks.
+pub fn play_without_checks(seed: u64) -> (Option<Violation>, History) {
     let mut dice = Dice::new(seed);
     let swarm = Swarm::draw(&mut dice);
     let checks = Checks {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::thread;
 use std::time::Instant;
 
 use clap::Args;
@@ -10,10 +11,10 @@ use holdfast_jepsen::report;
 use holdfast_jepsen::run::conduct;
 use holdfast_jepsen::selftest::clusters::{self, CLUSTER_BUGS, ClusterBug};
 use holdfast_jepsen::selftest::copy::PlantedCopy;
+use holdfast_jepsen::selftest::histories::{self, PLANTED_SEEDS_FILE};
 use holdfast_jepsen::selftest::processes::{self, JudgedRun, PROCESS_BUGS, ProcessBug};
 use holdfast_jepsen::selftest::table::{Bug, Table};
-use holdfast_jepsen::selftest::{BUG_VARIABLE, cargo_tests, histories};
-use holdfast_jepsen::sim::core_simulation::{PLANTED_SEEDS_FILE, processor_count};
+use holdfast_jepsen::selftest::{BUG_VARIABLE, cargo_tests};
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
@@ -158,7 +159,8 @@ fn find_bugs(args: &Selftest, runtime: &Runtime) -> Result<u8, String> {
     let mut summary = Summary::default();
     if selection.needs_simulator() {
         let simulator = copy.build_simulator()?;
-        let jobs = args.jobs.unwrap_or_else(processor_count);
+        let processors = thread::available_parallelism().map_or(1, usize::from);
+        let jobs = args.jobs.unwrap_or(processors);
         let seeds = histories::read_seeds(&args.workspace)?;
         let hunts = histories::hunt(&simulator, &selection.histories, &seeds, jobs);
         let verdicts = runtime.block_on(hunts)?;

@@ -6,11 +6,12 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::process::Command;
 
 use super::{BUG_VARIABLE, run};
-use crate::{
-    sim::cluster_simulation::command::{VALID, VIOLATED},
-    terminal::print_progress,
-};
+use crate::terminal::print_progress;
 
+/// The exit code of `jepsen-sim` if all invariants held.
+const VALID: u8 = 0;
+/// The exit code of `jepsen-sim` if an invariant was violated.
+const VIOLATED: u8 = 1;
 /// A seed takes seconds. One that takes this long is stuck, which counts as a violation.
 const SEED_TIME_LIMIT: Duration = Duration::from_mins(5);
 

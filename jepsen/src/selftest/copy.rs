@@ -107,8 +107,7 @@ impl PlantedCopy {
         let target = self.target.join("sim");
         let mut cargo = self.cargo();
         cargo
-            .args(["build", "--profile", "sim", "-p", "holdfast-jepsen"])
-            .args(["--no-default-features", "--features", "sim-cluster"])
+            .args(["build", "--profile", "sim", "-p", "holdfast-sim"])
             .args(["--bin", "jepsen-sim"])
             .env("CARGO_TARGET_DIR", &target)
             .env("RUSTFLAGS", "--cfg holdfast_sim --cfg tokio_unstable");

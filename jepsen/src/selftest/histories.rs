@@ -6,17 +6,17 @@
 use std::{collections::BTreeMap, fmt::Write as _, fs, ops::Range, path::Path, time::Duration};
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use serde::Deserialize;
 use tokio::process::Command;
 
 use super::{
     BUG_VARIABLE, run,
     table::{Bug, Table},
 };
-use crate::{
-    sim::core_simulation::{HuntResult, PLANTED_SEEDS_FILE, seeds_in},
-    terminal::print_progress,
-};
+use crate::terminal::print_progress;
 
+/// The file with a seed for each planted bug, in the workspace. Each line has the letter `a`, a seed and a bug.
+pub const PLANTED_SEEDS_FILE: &str = "jepsen/seeds/planted.txt";
 /// Each bug has to be found within this many seeds.
 const SEEDS_MAX: u64 = 50_000;
 /// The rarest bug takes minutes. A hunt that takes this long is stuck.
@@ -28,6 +28,15 @@ const FIRST_LINES: &str = "\
 
 /// The seed that finds each bug, by the name of the bug.
 pub type Seeds = BTreeMap<String, u64>;
+
+/// What `jepsen-sim core --hunt` prints.
+#[derive(Deserialize)]
+struct HuntResult {
+    #[serde(rename = "broken")]
+    violated: Option<String>,
+    /// The number of seeds that were played.
+    seeds: u64,
+}
 
 /// The result for one bug.
 #[derive(Debug)]
@@ -46,7 +55,10 @@ impl Verdict<'_> {
 pub fn read_seeds(workspace: &Path) -> Result<Seeds, String> {
     let text = fs::read_to_string(workspace.join(PLANTED_SEEDS_FILE))
         .map_err(|cause| format!("cannot read {PLANTED_SEEDS_FILE}: {cause}"))?;
-    let seeds = seeds_in(&text).map(|(seed, bug)| (bug.to_owned(), seed));
+    let seeds = text.lines().filter_map(|line| {
+        let (seed, bug) = line.strip_prefix("a ")?.split_once(' ')?;
+        Some((bug.to_owned(), seed.parse().ok()?))
+    });
     Ok(seeds.collect())
 }
 

@@ -1,4 +1,4 @@
-//! The harness itself: its load, proxies and checkers, simulations of the core, and the tables of bugs and tests.
+//! The harness itself: its load, proxies and checkers, and the tables of bugs and tests.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails here")]
 
@@ -10,7 +10,6 @@ mod pages;
 mod pitfalls;
 mod proxy;
 mod selftest;
-mod sim;
 mod sink;
 
 use std::path::Path;

@@ -1,21 +1,16 @@
-//! Checks that the table of planted bugs fits the sources, tests and invariants that it names.
+//! Checks that the table of planted bugs fits the sources and tests that it names.
 //!
 //! `jepsen selftest` checks that the bugs are found.
 
-use holdfast_jepsen::{
-    selftest::{
-        BUG_VARIABLE,
-        clusters::CLUSTER_BUGS,
-        processes::PROCESS_BUGS,
-        table::{FOLDER, Table, Test},
-    },
-    sim::core_simulation::{INVARIANTS, PLANTED_SEEDS_FILE, kept_seeds, seeds_in},
+use holdfast_jepsen::selftest::{
+    BUG_VARIABLE,
+    clusters::CLUSTER_BUGS,
+    histories::read_seeds,
+    processes::PROCESS_BUGS,
+    table::{FOLDER, Table, Test},
 };
 
 use crate::workspace;
-
-/// The page that explains the invariants of the core simulation.
-const PAGE: &str = "docs/internals/core-simulation.md";
 
 fn read(file: &str) -> String {
     std::fs::read_to_string(workspace().join(file)).unwrap()
@@ -61,22 +56,6 @@ fn every_test_that_has_to_find_a_bug_exists() {
 }
 
 #[test]
-fn every_invariant_that_has_to_find_a_bug_is_documented() {
-    let page = read(PAGE);
-    let rows = page.lines().filter_map(|line| line.strip_prefix("| "));
-    let names = rows.filter_map(|row| row.split(" |").next());
-    let documented: Vec<&str> = names.flat_map(|names| names.split(", ")).collect();
-    for name in INVARIANTS {
-        assert!(documented.contains(name), "{name} is not in {PAGE}");
-    }
-    for bug in table().bugs() {
-        let is_unknown = |name: &&String| !INVARIANTS.contains(&name.as_str());
-        let unknown: Vec<&String> = bug.invariants.iter().filter(is_unknown).collect();
-        assert!(unknown.is_empty(), "{}: {unknown:?}", bug.name);
-    }
-}
-
-#[test]
 fn clusters_and_processes_have_to_find_only_bugs_of_the_table() {
     let table = table();
     let of_processes = PROCESS_BUGS.iter().map(|bug| bug.name);
@@ -88,11 +67,10 @@ fn clusters_and_processes_have_to_find_only_bugs_of_the_table() {
 }
 
 #[test]
-fn every_campaign_plays_a_seed_for_each_bug_in_the_core() {
-    let (text, played) = (read(PLANTED_SEEDS_FILE), kept_seeds());
+fn each_bug_in_the_core_has_a_seed() {
+    let seeds = read_seeds(workspace()).unwrap();
     for bug in table().bugs().iter().filter(|bug| bug.test.is_none()) {
-        let seed = seeds_in(&text).find(|(_, name)| *name == bug.name);
-        let is_played = seed.is_some_and(|(seed, _)| played.contains(&seed));
-        assert!(is_played, "run `jepsen selftest --bug {}`", bug.name);
+        let has_seed = seeds.contains_key(&bug.name);
+        assert!(has_seed, "run `jepsen selftest --bug {}`", bug.name);
     }
 }

@@ -10,14 +10,14 @@ use std::time::{Duration, Instant};
 use clap::ValueEnum;
 use parking_lot::Mutex;
 
-use super::{Bug, NOT_AVAILABLE, SeedOptions, SeedResult, run as run_seed, scenarios};
+use super::{Bug, NOT_AVAILABLE, SIMULATOR, SeedOptions, SeedResult, Simulator};
 
 /// A seed takes seconds. A process that takes this long will never end.
 const SEED_TIME_LIMIT: Duration = Duration::from_mins(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-pub const VALID: u8 = 0;
-pub const VIOLATED: u8 = 1;
+const VALID: u8 = 0;
+const VIOLATED: u8 = 1;
 /// The arguments are wrong, or the program was not built for this.
 const INVALID: u8 = 254;
 /// The simulation itself failed.
@@ -76,27 +76,31 @@ struct Job {
 /// Exit codes: 0 valid, 1 violated, 254 invalid arguments or not built for this, 255 the simulation
 /// itself failed.
 pub fn run(args: &Args) -> ExitCode {
-    ExitCode::from(exit_code(args))
+    let code = simulate(args, SIMULATOR).unwrap_or_else(|why| {
+        print_line(&why);
+        INVALID
+    });
+    ExitCode::from(code)
 }
 
-fn exit_code(args: &Args) -> u8 {
+/// Returns the exit code, or why nothing can be simulated.
+pub fn simulate(args: &Args, simulator: Option<Simulator>) -> Result<u8, String> {
+    let simulator = simulator.ok_or(NOT_AVAILABLE)?;
     let job = |seed, scenario: Option<&str>| Job {
         seed,
         scenario: scenario.map(str::to_owned),
         bug: args.bug,
     };
     let jobs: Vec<Job> = match (args.seed, &args.seeds, args.scenario.as_deref()) {
-        (Some(seed), _, scenario) => return run_here(&job(seed, scenario), args.trace.clone()),
-        (None, None, Some("all")) if scenarios().is_empty() => {
-            print_line(NOT_AVAILABLE);
-            return INVALID;
+        (Some(seed), _, scenario) => {
+            return run_here(simulator, &job(seed, scenario), args.trace.clone());
         }
         (None, None, Some("all")) => {
-            let scenarios = scenarios().iter();
+            let scenarios = simulator.scenarios.iter();
             scenarios.map(|name| job(1, Some(name))).collect()
         }
         (None, None, Some(scenario)) => {
-            return run_here(&job(1, Some(scenario)), args.trace.clone());
+            return run_here(simulator, &job(1, Some(scenario)), args.trace.clone());
         }
         (None, seeds, scenario) => {
             let seeds = seeds.clone().unwrap_or(0..100);
@@ -108,12 +112,12 @@ fn exit_code(args: &Args) -> u8 {
             seeds.map(|seed| job(seed, scenario)).collect()
         }
     };
-    run_in_processes(args, &jobs)
+    Ok(run_in_processes(args, &jobs))
 }
 
 /// The seeds in the text of a file of seeds. Each line has the letter `b`, a seed, and what it
 /// found.
-fn kept_seeds(text: &str) -> Vec<u64> {
+pub fn kept_seeds(text: &str) -> Vec<u64> {
     let seed = |line: &str| line.strip_prefix("b ")?.split(' ').next()?.parse().ok();
     text.lines().filter_map(seed).collect()
 }
@@ -123,7 +127,7 @@ fn print_line(line: &str) {
     drop(writeln!(io::stdout(), "{line}"));
 }
 
-fn run_here(job: &Job, trace: Option<PathBuf>) -> u8 {
+fn run_here(simulator: Simulator, job: &Job, trace: Option<PathBuf>) -> Result<u8, String> {
     let options = SeedOptions {
         seed: job.seed,
         scenario: job.scenario.clone(),
@@ -131,20 +135,13 @@ fn run_here(job: &Job, trace: Option<PathBuf>) -> u8 {
         trace,
     };
     let began = Instant::now();
-    match run_seed(&options) {
-        Err(why) => {
-            print_line(&why);
-            INVALID
-        }
-        Ok(result) => {
-            print_result(job, &result, began.elapsed());
-            if result.violations.is_empty() {
-                VALID
-            } else {
-                VIOLATED
-            }
-        }
-    }
+    let result = (simulator.run_seed)(&options)?;
+    print_result(job, &result, began.elapsed());
+    Ok(if result.violations.is_empty() {
+        VALID
+    } else {
+        VIOLATED
+    })
 }
 
 fn print_result(job: &Job, result: &SeedResult, elapsed: Duration) {
@@ -306,16 +303,5 @@ fn wait_for(seed: u64, mut child: Child) -> FinishedProcess {
                 ));
             }
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_lines_of_the_cluster_simulation_are_read() {
-        let text = "# comment\n\nb 17 S1: lost\nb 4\na 3 another simulation\n";
-        assert_eq!(kept_seeds(text), [17, 4]);
     }
 }

@@ -23,9 +23,21 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 const VIOLATED: u8 = 1;
 const MILESTONES_MISSING: u8 = 2;
+const INVALID: u8 = 254;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum Tier {
+    /// The core alone
+    A,
+    /// A whole cluster in one thread; needs `make sim`
+    B,
+}
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
+    /// What to simulate
+    #[arg(long, value_enum, default_value = "a")]
+    tier: Tier,
     /// Seeds to play, without the last one
     #[arg(long, value_parser = parse_range, default_value = "0..100000")]
     seeds: Range<u64>,
@@ -67,8 +79,12 @@ fn parse_range(text: &str) -> Result<Range<u64>, String> {
     Ok(number(from)?..number(to)?)
 }
 
-/// Exit codes: 0 valid, 1 violated, 2 a milestone was never reached.
+/// Exit codes: 0 valid, 1 violated, 2 a milestone was never reached, 254 invalid arguments.
 pub fn run(args: &Args) -> ExitCode {
+    if args.tier == Tier::B {
+        print_results("this command simulates only the core; run `make sim` for whole clusters\n");
+        return ExitCode::from(INVALID);
+    }
     // The core catches its panics. A panic of the simulation is reported with its seed.
     std::panic::set_hook(Box::new(|_| {}));
     if let Some(seed) = args.seed {
@@ -178,22 +194,5 @@ fn keep_seed(seed: u64, violation: &Violation) {
         Err(cause) => print_progress(&format!(
             "cannot write to {path}: {cause}; please add this line:\n{line}"
         )),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use clap::Args as _;
-
-    use super::*;
-
-    #[test]
-    fn ranges_and_the_usual_forms_of_durations_are_parsed() {
-        assert_eq!(parse_range("3..10"), Ok(3..10));
-        assert!(parse_range("3-10").is_err());
-        let command = Args::augment_args(clap::Command::new("sim"));
-        let parsed = command.try_get_matches_from(["sim", "--for", "1h30m"]);
-        let time_limit = parsed.unwrap().get_one::<Duration>("at_most").copied();
-        assert_eq!(time_limit, Some(Duration::from_secs(5_400)));
     }
 }

@@ -516,17 +516,3 @@ fn kind_of_refusal(rejected: &Rejected) -> Milestone {
         Rejected::Invalid(_) => Milestone::Invalid,
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn milestones_that_were_never_reached_are_listed() {
-        let mut coverage = Coverage::default();
-        coverage.reach(Milestone::HeartbeatEchoed);
-        let missing = coverage.missing();
-        assert_eq!(missing.len(), MILESTONES.len() - 1);
-        assert!(!missing.contains(&"a heartbeat echoed"));
-    }
-}

@@ -1,14 +1,14 @@
 //! Plays seeds until one of the given invariants is violated.
 //!
-//! `jepsen selftest` runs this in a program with a planted bug.
+//! `jepsen selftest` runs this in a program with a planted bug, and reads the result as JSON.
 
 use std::{ops::Range, time::Instant};
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use super::play_seed;
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct HuntResult {
     /// The invariant that was violated, if a seed violated one of those given.
     #[serde(rename = "broken")]

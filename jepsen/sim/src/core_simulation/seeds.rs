@@ -5,9 +5,6 @@
 
 use std::path::{Path, PathBuf};
 
-/// The file with a seed for each planted bug, in the workspace.
-pub const PLANTED_SEEDS_FILE: &str = "jepsen/seeds/planted.txt";
-
 /// The seeds of both files, which are part of the program.
 pub fn kept_seeds() -> Vec<u64> {
     let files = [
@@ -31,17 +28,5 @@ pub fn seeds_in(text: &str) -> impl Iterator<Item = (u64, &str)> {
 
 /// The file of the seeds that failed before, in the repository.
 pub fn seeds_file() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("seeds/tier-a.txt")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_lines_of_the_core_simulation_are_read() {
-        let text = "# comment\na 17 S12: a signal was lost\nb 4 S1: x\na 99 W1: y\n";
-        let seeds: Vec<(u64, &str)> = seeds_in(text).collect();
-        assert_eq!(seeds, [(17, "S12: a signal was lost"), (99, "W1: y")]);
-    }
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../seeds/tier-a.txt")
 }

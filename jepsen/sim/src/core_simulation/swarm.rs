@@ -115,8 +115,9 @@ pub struct Swarm {
     pub finishes_all_runs: bool,
     /// Whether clients send more signals than a run may store.
     pub floods_signals: bool,
-    actions: Vec<Action>,
-    weights: Vec<u64>,
+    pub actions: Vec<Action>,
+    /// How often each of the actions is drawn.
+    pub weights: Vec<u64>,
 }
 
 impl Swarm {
@@ -248,20 +249,5 @@ fn draw_weight(dice: &mut Dice, usual_weight: u64, is_optional: bool) -> u64 {
         0..5 if is_optional => 0,
         5..8 => usual_weight * 4,
         _ => usual_weight,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn exactly_the_operations_with_a_weight_are_drawn() {
-        let mut dice = Dice::new(7);
-        let swarm = Swarm::draw(&mut dice);
-        for (action, weight) in swarm.actions.iter().zip(&swarm.weights) {
-            let is_drawn = (0..50_000).any(|_| swarm.next_action(&mut dice) == *action);
-            assert_eq!(is_drawn, *weight > 0, "{action:?}");
-        }
     }
 }

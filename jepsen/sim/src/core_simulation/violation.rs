@@ -96,7 +96,7 @@ impl fmt::Display for Violation {
 macro_rules! require {
     ($holds:expr, $invariant:literal, $($description:tt)+) => {
         if !$holds {
-            return Err($crate::sim::core_simulation::violation::Violation::new(
+            return Err($crate::core_simulation::violation::Violation::new(
                 $invariant,
                 format!($($description)+),
             ));

@@ -11,8 +11,8 @@ use super::{
     CUT, Outcome, acknowledges, ensure, hang, leader, others, pause_load, replica, set_both_ways,
     set_links, status, stop,
 };
-use crate::sim::cluster_simulation::faults::transfer_leadership;
-use crate::sim::cluster_simulation::world::World;
+use crate::cluster_simulation::faults::transfer_leadership;
+use crate::cluster_simulation::world::World;
 
 /// Longer than any scenario waits for something else.
 const HANG_MS: u64 = 20_000;

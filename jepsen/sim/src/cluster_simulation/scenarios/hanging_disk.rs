@@ -7,8 +7,8 @@ use super::{
     CUT, Outcome, acknowledges, ensure, hang, leader, others, pause_load, replica, set_both_ways,
     status,
 };
-use crate::sim::cluster_simulation::faults::transfer_leadership;
-use crate::sim::cluster_simulation::world::World;
+use crate::cluster_simulation::faults::transfer_leadership;
+use crate::cluster_simulation::world::World;
 
 const HANG_MS: u64 = 12_000;
 

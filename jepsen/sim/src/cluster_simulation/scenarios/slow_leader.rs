@@ -4,7 +4,7 @@ use holdfast_raft::platform::sim::disk::End;
 use holdfast_raft::platform::sim::net::Link;
 
 use super::{Outcome, acknowledges, ensure, leader, others, set_links, status, stop};
-use crate::sim::cluster_simulation::world::World;
+use crate::cluster_simulation::world::World;
 
 /// An answer takes longer than the lease of the leader.
 const SLOW: Link = Link {

@@ -6,8 +6,8 @@ use holdfast_raft::platform::sim::net::{self, Link};
 use holdfast_raft::platform::sim::{self, Work};
 
 use super::{CUT, Outcome, ensure, leader, others, set_links, status, stop};
-use crate::sim::cluster_simulation::faults::transfer_leadership;
-use crate::sim::cluster_simulation::world::World;
+use crate::cluster_simulation::faults::transfer_leadership;
+use crate::cluster_simulation::world::World;
 
 /// Shorter than any election timeout, and long enough for the slow disk below.
 const TAKEOVER_MS_MAX: u64 = 150;

@@ -5,8 +5,8 @@ use holdfast_raft::platform::sim::Work;
 use holdfast_raft::platform::sim::disk::End;
 
 use super::{Outcome, acknowledges, ensure, leader, others, replica, status, stop};
-use crate::sim::cluster_simulation::lasting_faults::{LastingFault, WORKED_AROUND_WITHIN_MS};
-use crate::sim::cluster_simulation::world::World;
+use crate::cluster_simulation::lasting_faults::{LastingFault, WORKED_AROUND_WITHIN_MS};
+use crate::cluster_simulation::world::World;
 
 /// With the profile `region`, a worker has to have found the next leader by then.
 const REPLACED_WITHIN_MS: u64 = 2_500;

@@ -78,12 +78,12 @@ impl Generator {
         Ok(())
     }
 
-    pub(in crate::sim::core_simulation) fn has_entities(&self) -> bool {
+    pub(in crate::core_simulation) fn has_entities(&self) -> bool {
         self.entities.has_begun
     }
 
     /// In this part, a worker also serves both versions of the accounts.
-    pub(in crate::sim::core_simulation) fn with_accounts(&self, mut worker: Attach) -> Attach {
+    pub(in crate::core_simulation) fn with_accounts(&self, mut worker: Attach) -> Attach {
         if !self.has_entities() {
             return worker;
         }

@@ -75,10 +75,7 @@ impl Generator {
     }
 
     /// In this part, the worker also serves the further workflows, and runs with lists.
-    pub(in crate::sim::core_simulation) fn with_event_workflows(
-        &self,
-        mut worker: Attach,
-    ) -> Attach {
+    pub(in crate::core_simulation) fn with_event_workflows(&self, mut worker: Attach) -> Attach {
         if self.sends_events() {
             worker
                 .workflows

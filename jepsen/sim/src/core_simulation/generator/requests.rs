@@ -81,7 +81,7 @@ impl Generator {
     }
 
     /// A new request without a start. Its input is its ID.
-    pub(in crate::sim::core_simulation) fn request_to(
+    pub(in crate::core_simulation) fn request_to(
         &mut self,
         run: &RunId,
         name: Name,

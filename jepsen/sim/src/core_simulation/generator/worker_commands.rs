@@ -353,7 +353,7 @@ fn withdrawals_and_undos(run: &Run, runs: &[Arc<Run>]) -> Vec<OperationKind> {
 }
 
 /// The number of the next Advance in the current drive.
-pub(in crate::sim::core_simulation) fn next_advance(run: &Run) -> Option<AdvanceNo> {
+pub(in crate::core_simulation) fn next_advance(run: &Run) -> Option<AdvanceNo> {
     let fence = run.driver.lease?.fence;
     let last = run
         .driver
@@ -379,7 +379,7 @@ fn digest_of(kind: &OperationKind) -> Digest {
 }
 
 /// Numbers operations as the next ones of the run.
-pub(in crate::sim::core_simulation) fn next_operations(
+pub(in crate::core_simulation) fn next_operations(
     run: &Run,
     kinds: Vec<OperationKind>,
 ) -> Vec<Operation> {

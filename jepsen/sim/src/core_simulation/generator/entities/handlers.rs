@@ -20,7 +20,7 @@ pub(super) struct Offer {
 
 impl Generator {
     /// Notes what the new driver of a run gets, if the run is an entity.
-    pub(in crate::sim::core_simulation) fn note_offer(&mut self, id: &RunId) {
+    pub(in crate::core_simulation) fn note_offer(&mut self, id: &RunId) {
         let rows = self.group().rows();
         if let Ok(Some(run)) = rows.run(id)
             && run.entity.is_some()
@@ -92,10 +92,7 @@ impl Generator {
     }
 
     /// Ends the requests that the driver has, and sends no new ones.
-    pub(in crate::sim::core_simulation) fn end_requests(
-        &mut self,
-        run: &Run,
-    ) -> Option<OperationKind> {
+    pub(in crate::core_simulation) fn end_requests(&mut self, run: &Run) -> Option<OperationKind> {
         let offer = self.offer_of(run);
         (!offer.requests.is_empty()).then(|| self.handle(run, offer))
     }

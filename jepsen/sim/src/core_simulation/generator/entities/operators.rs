@@ -116,7 +116,7 @@ impl Generator {
 
     /// Does what only a person can: completes refused undos, and ends runs that still wait for each other long after
     /// all timeouts. An undo has no timeout, and neither has a request that was received.
-    pub(in crate::sim::core_simulation) fn free_stuck_senders(
+    pub(in crate::core_simulation) fn free_stuck_senders(
         &mut self,
         round: u32,
     ) -> Result<(), Violation> {

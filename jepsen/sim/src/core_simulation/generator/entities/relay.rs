@@ -55,16 +55,12 @@ impl Generator {
         Ok(())
     }
 
-    pub(in crate::sim::core_simulation) fn relay_without_faults(
-        &mut self,
-    ) -> Result<(), Violation> {
+    pub(in crate::core_simulation) fn relay_without_faults(&mut self) -> Result<(), Violation> {
         let mut deliveries = self.due_deliveries().into_iter();
         deliveries.try_for_each(|delivery| self.deliver(delivery, 0))
     }
 
-    pub(in crate::sim::core_simulation) fn outgoing(
-        &self,
-    ) -> Vec<(OutgoingKey, Arc<OutgoingRequest>)> {
+    pub(in crate::core_simulation) fn outgoing(&self) -> Vec<(OutgoingKey, Arc<OutgoingRequest>)> {
         let mut all = Vec::new();
         views::scan_outgoing(
             self.group().rows(),

@@ -15,7 +15,7 @@ use super::{Generator, accounts, name, payload};
 const KEY_NAMES: [&str; 3] = ["10", "10", "20"];
 
 impl Generator {
-    pub(in crate::sim::core_simulation) fn operations_with_entities(
+    pub(in crate::core_simulation) fn operations_with_entities(
         &mut self,
         run: &Run,
     ) -> Vec<OperationKind> {

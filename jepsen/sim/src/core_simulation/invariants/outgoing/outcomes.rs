@@ -12,7 +12,7 @@ use holdfast_scheduler::{
 use super::{
     InvariantChecker, Milestone, Observation, Sent, Violation, is_awaited, leaves, require,
 };
-use crate::sim::core_simulation::accounts::NAMESPACE;
+use crate::core_simulation::accounts::NAMESPACE;
 
 impl InvariantChecker {
     /// This needs the runs as they were before the entry. Returns a request that has to be sent again.

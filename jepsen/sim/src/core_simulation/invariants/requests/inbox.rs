@@ -19,7 +19,7 @@ use holdfast_scheduler::{
 };
 
 use self::dead_letters::Origin;
-use crate::sim::core_simulation::coverage::Milestone;
+use crate::core_simulation::coverage::Milestone;
 
 #[derive(Debug, Default)]
 pub struct Inbox {

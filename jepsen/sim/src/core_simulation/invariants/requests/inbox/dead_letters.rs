@@ -12,7 +12,7 @@ use holdfast_scheduler::{
 };
 
 use super::{Inbox, KnownRequest, OpenRequest};
-use crate::sim::core_simulation::{
+use crate::core_simulation::{
     accounts,
     coverage::Milestone,
     invariants::Observation,

@@ -1,12 +1,11 @@
-//! The binary `jepsen-sim`, which simulates whole clusters.
+//! The binary `jepsen-sim`, which simulates whole clusters or the core alone.
 //!
-//! It is separate from `jepsen`, because a build with simulated disks and networks has no real
-//! ones.
+//! `jepsen sim` builds it and runs its command `core`. Clusters need the build of `make sim`.
 
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-use holdfast_jepsen::sim::{cluster_simulation, core_simulation};
+use holdfast_sim::{cluster_simulation, core_simulation};
 
 /// Simulate whole clusters: production code on simulated disks, networks and clocks
 #[derive(Parser)]
@@ -26,8 +25,7 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Simulate the core alone; the same as `jepsen sim`, but faster, because this binary is
-    /// optimized
+    /// Simulate random histories from seeds, and check the core after each log entry
     Core(core_simulation::command::Args),
 }
 

@@ -4,7 +4,7 @@
 
 use std::ops::Range;
 
-use holdfast_jepsen::sim::core_simulation::{
+use holdfast_sim::core_simulation::{
     Campaign, check_replays, describe_history, describe_seed, hunt, kept_seeds, play_seed,
     run_campaign, shrink,
 };
@@ -29,11 +29,12 @@ fn assert_valid(seed: u64) {
     let events = shrink(&played);
     let (history, _) = describe_history(&events, played.replay_every);
     panic!(
-        "{history}\nseed {seed} violates {violation}\nto repeat: SEED={seed} cargo test -p holdfast-jepsen --test harness sim::"
+        "{history}\nseed {seed} violates {violation}\nto repeat: SEED={seed} cargo test -p holdfast-sim --test core_simulation -- --include-ignored"
     );
 }
 
 #[test]
+#[ignore = "slow; `make test-long` runs it, and `make sim-ci` plays the same seeds"]
 fn seeds_that_failed_before_or_find_planted_bugs_are_valid() {
     let seeds = kept_seeds();
     assert!(seeds.len() > 30, "the files have too few seeds: {seeds:?}");
@@ -41,6 +42,7 @@ fn seeds_that_failed_before_or_find_planted_bugs_are_valid() {
 }
 
 #[test]
+#[ignore = "slow; `make test-long` runs it"]
 fn random_histories_violate_no_invariant_and_reach_every_state() {
     // The rarest state comes once in several hundred seeds. `make chaos` plays thousands, with an optimized program.
     let campaign = Campaign {

@@ -14,9 +14,8 @@ use holdfast_scheduler::{
     reply::Reply,
     rows::MemRows,
 };
-
-use super::{
-    Event, Violation, coverage::Milestone, describe_history, play_seed, play_until_all_runs_end,
+use holdfast_sim::core_simulation::{
+    Event, Milestone, Violation, describe_history, play_seed, play_until_all_runs_end,
     play_without_checks, replay, shrink,
 };
 
@@ -27,7 +26,7 @@ fn a_leader_learns_all_ready_work_and_all_leases_from_effects_alone() {
         assert_eq!(violation, None, "SEED={seed}");
         let mut ready = BTreeMap::new();
         let mut leases = BTreeSet::new();
-        let log = history.group.log.iter();
+        let log = history.log().iter();
         for effect in log.flat_map(|entry| &entry.applied.effects) {
             match effect {
                 Effect::Ready(work, waiting) => {
@@ -46,7 +45,7 @@ fn a_leader_learns_all_ready_work_and_all_leases_from_effects_alone() {
                 _ => {}
             }
         }
-        let indexes = history.group.indexes();
+        let indexes = history.indexes();
         let expected = indexes.ready.work().iter();
         let expected: BTreeMap<_, _> = expected
             .map(|(work, ready)| (work, ready.class.needs.clone()))
@@ -72,7 +71,7 @@ fn a_repeated_command_changes_nothing() {
     for seed in 0..40 {
         let (_, history) = play_without_checks(seed);
         let (mut rows, mut indexes) = (MemRows::default(), MemoryIndexes::default());
-        let log = history.group.log.iter();
+        let log = history.log().iter();
         for first in log.take_while(|entry| entry.panic_at_read.is_none()) {
             let (index, entry) = (first.index, &first.entry);
             apply(&mut rows, &mut indexes, index, entry).expect("it was applied before");
@@ -132,7 +131,7 @@ fn a_replayed_history_has_the_same_result() {
         let played = play_seed(seed);
         let (violation, history) = replay(&played.events, played.replay_every);
         assert_eq!(violation, None, "SEED={seed}");
-        assert_eq!(history.events.len(), played.events.len());
+        assert_eq!(history.events().len(), played.events.len());
     }
 }
 
