@@ -6,7 +6,7 @@ from collections.abc import Generator
 
 import pytest
 
-FILE = os.environ["TEST_TIMES"]
+FILE = os.environ.get("TEST_TIMES", os.devnull)
 
 
 @pytest.hookimpl(wrapper=True)
