@@ -31,11 +31,12 @@ pub const RELEASE_0_2_0: FeatureLevel = FeatureLevel(5);
 pub const RELEASE_0_3_0: FeatureLevel = FeatureLevel(6);
 pub const RELEASE_0_4_0: FeatureLevel = FeatureLevel(7);
 pub const RELEASE_0_5_0: FeatureLevel = FeatureLevel(8);
+pub const RELEASE_0_6_0: FeatureLevel = FeatureLevel(9);
 
 /// The level that every release supports.
 pub const FIRST: FeatureLevel = RELEASE_0_1_0;
 /// The newest level that this release supports.
-pub const NEWEST: FeatureLevel = RELEASE_0_5_0;
+pub const NEWEST: FeatureLevel = RELEASE_0_6_0;
 
 // The rules of release 0.1.1.
 
