@@ -2,8 +2,10 @@
 
 import json
 import logging
+import re
 import sys
 import time
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Literal, Self
@@ -33,6 +35,11 @@ class World:
 
     executions: list[str] = field(default_factory=list)
     tokens: dict[str, str] = field(default_factory=dict)
+
+
+def root_of(run: str) -> str:
+    """The run that a test has started. The IDs of its children and of its entities begin with its own."""
+    return re.split("[~@]", run)[0]
 
 
 def with_all_options(operation: dict[str, Any]) -> dict[str, Any]:
@@ -77,22 +84,23 @@ def policy(retry: dict[str, Any] | None) -> hf.Retry | None:
 class Steps:
     """The steps of one worker. `prefix` begins its executions."""
 
-    def __init__(self, world: World, prefix: str) -> None:
-        self.world, self.prefix = world, prefix
+    def __init__(self, world_of: Callable[[str], World], prefix: str) -> None:
+        self.world_of, self.prefix = world_of, prefix
         self.all: list[hf.Step[Any, Any]] = [hf.Step(name, self.execute) for name in ("a", "b", "c", "d", "item")]
         self.all += [hf.Step("undo", self.undo), double]
         self.letters = self.entity()
 
     def execute(self, input: tuple[dict[str, Any], Any], attempt: hf.Attempt) -> Any:
         spec, value = input
-        while "second" in spec["with"] and not self.world.executions:
+        world = self.world_of(attempt.run_id)
+        while "second" in spec["with"] and not world.executions:
             attempt.sleep(_MOMENT_SECONDS)
-        self.world.executions.append(self.prefix + spec["step"])
+        world.executions.append(self.prefix + spec["step"])
         if "ignores_stop" in spec["with"]:
             with suppress(hf.Stopped):
                 attempt.sleep(60)
             time.sleep(_MOMENT_SECONDS)
-            self.world.executions.append(f"{spec['step']} ends")
+            world.executions.append(f"{spec['step']} ends")
         log.info("working")
         if "emits" in spec:
             attempt.emit(hf.Stream[str](spec["emits"]), f"{spec['step']} {attempt.number}")
@@ -106,13 +114,13 @@ class Steps:
             case ["panic", *_]:
                 raise SystemExit("as demanded")
         if spec["sends"]:
-            self.world.tokens[spec["sends"]] = value
+            world.tokens[spec["sends"]] = value
         if spec["polls"]:
             return poll(attempt, value, **spec["polls"])
         return value if "echo" in spec["with"] else text_of(value) + spec["step"]
 
-    def undo(self, undo: hf.Undo[tuple[dict[str, Any], Any], Any]) -> None:
-        self.world.executions.append(f"{self.prefix}undo {undo.input[0]['step']}")
+    def undo(self, undo: hf.Undo[tuple[dict[str, Any], Any], Any], attempt: hf.Attempt) -> None:
+        self.world_of(attempt.run_id).executions.append(f"{self.prefix}undo {undo.input[0]['step']}")
 
     def script(self) -> hf.Workflow[Script, Any]:
         @hf.workflow
@@ -199,9 +207,9 @@ class Interpreter:
                     value = await cx.child(child, input, id=id, timeout=timeout, retry=policy(retry))
                 case {"request": name, "to": id, "script": inner, "undo": undo}:
                     options = given(operation, "timeout", "key_name") | {"undo": undo and self.handler(undo)}
-                    value = await cx.request(id, self.handler(name), with_sorted_keys(inner), **options)
+                    value = await cx.request(self.entity_id(id), self.handler(name), with_sorted_keys(inner), **options)
                 case {"send": name, "to": id, "script": inner, "delay": delay}:
-                    cx.send(id, self.handler(name), with_sorted_keys(inner), delay=delay)
+                    cx.send(self.entity_id(id), self.handler(name), with_sorted_keys(inner), delay=delay)
                 case {"end_entity": _}:
                     cx.end_entity()
                 case {"race": scripts}:
@@ -211,6 +219,9 @@ class Interpreter:
                 case {"map": items, "rules": rules}:
                     value = await self.map([(item, value) for item in items], rules)
         return value
+
+    def entity_id(self, id: str) -> str:
+        return f"{root_of(self.cx.run_id)}@{id}"
 
     def handler(self, name: str) -> Any:
         return getattr(self.steps.letters, name)

@@ -2,12 +2,13 @@
 
 import json
 import os
+from collections import defaultdict
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
 import pytest
-from programs import Steps, World, doubled, typed
+from programs import Steps, World, doubled, root_of, typed
 
 import holdfast as hf
 from guesses import CHANGES, change_guesses
@@ -22,44 +23,57 @@ def vary_guesses(monkeypatch: pytest.MonkeyPatch) -> None:
     change_guesses(monkeypatch, *([os.environ["GUESSES"]] if "GUESSES" in os.environ else CHANGES))
 
 
-def play(cluster: Cluster, id: str, case: dict[str, Any]) -> dict[str, Any]:
-    """Runs the program of a test case, and returns what it can expect."""
-    world = World()
-    steps = Steps(world, "")
-    cluster.serve(steps.script(), steps.letters, typed, doubled, *steps.all, queue="main")
-    cluster.serve(*Steps(world, "other ").all, queue="other")
-    if "kill_worker_after" in case:
-        cluster.crash_worker_after(hf.Step(case["kill_worker_after"]))
-    if "fail_after" in case:
-        cluster.fail_after(hf.Step(case["fail_after"]))
-    begin = cluster.now()
-    run = cluster.start(hf.Workflow[Any, Any](case["program"]), id, case["input"])
-    requests = []
-    for second, action in case.get("outside", []):
-        cluster.advance(begin + timedelta(seconds=second) - cluster.now())
-        if sent := act(cluster, run, world, action):
-            requests.append(sent)
-    try:
-        end = {"output": run.result()}
-    except hf.RunFailed as failed:
-        end = {"cancelled": True} if failed.code == "CANCELLED" else {"fails": failed.code, "details": failed.details}
-    children = sorted(cluster.runs(parent=id), key=lambda child: child["id"])
-    return end | {
-        "executions": list(world.executions),
-        "executed": set(world.executions),
-        "seconds": (cluster.now() - begin) // timedelta(seconds=1),
-        "children": [child["status"].replace("_", " ") for child in children],
-        "recorded": recorded(run),
-        "replies": [outcome_of(sent) for sent in requests],
-        "streams": {stream.name: pieces_of(run, stream.name) for stream in run.streams()},
-    }
+class Stage:
+    """A cluster with the workers of the test cases. It can play many, one after the other."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
+        self._worlds = defaultdict[str, World](World)
+        steps = Steps(self._world_of, "")
+        cluster.serve(steps.script(), steps.letters, typed, doubled, *steps.all, queue="main")
+        cluster.serve(*Steps(self._world_of, "other ").all, queue="other")
+
+    def _world_of(self, run: str) -> World:
+        return self._worlds[root_of(run)]
+
+    def play(self, id: str, case: dict[str, Any]) -> dict[str, Any]:
+        """Runs the program of a test case, and returns what it can expect."""
+        cluster, world = self._cluster, self._world_of(id)
+        if "kill_worker_after" in case:
+            cluster.crash_worker_after(hf.Step(case["kill_worker_after"]))
+        if "fail_after" in case:
+            cluster.fail_after(hf.Step(case["fail_after"]))
+        begin = cluster.now()
+        run = cluster.start(hf.Workflow[Any, Any](case["program"]), id, case["input"])
+        requests = []
+        for second, action in case.get("outside", []):
+            cluster.advance(begin + timedelta(seconds=second) - cluster.now())
+            if sent := act(cluster, run, world, action):
+                requests.append(sent)
+        try:
+            end = {"output": run.result()}
+        except hf.RunFailed as failed:
+            end = (
+                {"cancelled": True} if failed.code == "CANCELLED" else {"fails": failed.code, "details": failed.details}
+            )
+        children = sorted(cluster.runs(parent=id), key=lambda child: child["id"])
+        return end | {
+            "executions": list(world.executions),
+            "executed": set(world.executions),
+            "seconds": (cluster.now() - begin) // timedelta(seconds=1),
+            "children": [child["status"].replace("_", " ") for child in children],
+            "recorded": recorded(run),
+            "replies": [outcome_of(sent) for sent in requests],
+            "streams": {stream.name: pieces_of(run, stream.name) for stream in run.streams()},
+        }
 
 
 def act(cluster: Cluster, run: hf.Run[Any], world: World, action: object) -> hf.SentRequest[Any] | None:
     """Returns the request, if the action sends one."""
 
     def token_of(wait: str) -> Any:
-        return world.tokens.get(wait) or next(one["token"] for one in cluster.waits() if one["signal"] == wait)
+        own = (one for one in cluster.waits() if root_of(one["run_id"]) == run.id)
+        return world.tokens.get(wait) or next(one["token"] for one in own if one["signal"] == wait)
 
     match action:
         case {"answer": [wait, value]}:

@@ -5,7 +5,7 @@ import re
 from typing import Any
 
 import pytest
-from stage import CASES, FOLDER, play, vary_guesses
+from stage import CASES, FOLDER, Stage, vary_guesses
 
 from holdfast.testing import Cluster
 
@@ -23,12 +23,12 @@ def test_the_case_passes_with_the_journal_of_rust(
     vary_guesses(monkeypatch)
     caplog.set_level(logging.DEBUG)
     case = CASES[name]
-    observed = play(holdfast, name, case) | {"log": lines_of(caplog.records, name)}
+    observed = Stage(holdfast).play(name, case) | {"log": lines_of(caplog.records, name)}
     # The test outlives the worker that its cluster kills, so it still logs the outcome of the last attempt.
     observed["log"] = [line for line in observed["log"] if line != f"{case.get('kill_worker_after')} 1 done"]
     assert {what: observed.get(what, "nothing") for what in case["expect"]} == case["expect"]
     journal = re.sub(r"panicked: SystemExit: (.*?) \(\S+\.py:\d+\)", r"panicked: \1", holdfast.journal(name).strip())
-    assert re.sub("[0-9a-f]{32}", "TOKEN", journal) == JOURNALS[name]
+    assert re.sub("[0-9a-f]{32}", "TOKEN", journal.replace(f"{name}@", "")) == JOURNALS[name]
 
 
 def lines_of(records: list[Any], run: str) -> list[str]:
