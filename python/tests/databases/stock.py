@@ -54,14 +54,18 @@ class Proxy(socketserver.ThreadingTCPServer):
         return is_lost
 
 
+def new_database(name):
+    with psycopg.connect(autocommit=True) as server:
+        server.execute(f'CREATE DATABASE "{name}"')
+    return psycopg.connect(dbname=name, autocommit=True)
+
+
 class Stock:
     def __init__(self, node, name):
         self.node, self.name, self.proxy, self._numbers = node, name, Proxy(), count()
         self.library, _, dialect = name.partition("-")
         self._file = str(node.folder / f"{name}.db") if dialect == "sqlite" else ""
-        self.db = sqlite3.connect(self._file, isolation_level=None) if self._file else psycopg.connect(autocommit=True)
-        for table in ("stock", "holdfast_steps"):
-            self.db.execute(f"DROP TABLE IF EXISTS {table}")
+        self.db = sqlite3.connect(self._file, isolation_level=None) if self._file else new_database(name)
         self.db.execute("CREATE TABLE stock (sku text PRIMARY KEY, count integer)")
         self.db.execute(hf.STEPS_TABLE_SQL)
         self.worker = self.start()
@@ -80,7 +84,7 @@ class Stock:
         node = self.node
         variables |= {"LIBRARY": self.library, "NAME": self.name, "SQLITE": self._file, "FOLDER": str(node.folder)}
         variables |= {"PGPORT": str(self.proxy.server_address[1]), "PGSSLMODE": "disable", "PGGSSENCMODE": "disable"}
-        variables |= {"HOLDFAST_ENDPOINTS": node.address, "PYTHONPATH": str(PACKAGE)}
+        variables |= {"PGDATABASE": self.name, "HOLDFAST_ENDPOINTS": node.address, "PYTHONPATH": str(PACKAGE)}
         node.processes.append(Process([*command, *arguments], node.folder / f"{len(node.processes)}.log", **variables))
         return node.processes[-1]
 

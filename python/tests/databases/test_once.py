@@ -32,7 +32,10 @@ def stock(node, request):
 
 
 def stocks(dialect, libraries=LIBRARIES):
-    return pytest.mark.parametrize("stock", [f"{library}-{dialect}" for library in libraries], indirect=True)
+    """The tests of one stock run in one process, where they share its worker."""
+    names = [f"{library}-{dialect}" for library in libraries]
+    groups = [pytest.param(name, marks=pytest.mark.xdist_group(name)) for name in names]
+    return pytest.mark.parametrize("stock", groups, indirect=True)
 
 
 class InEachDatabase:
@@ -172,12 +175,13 @@ class TestPostgresql(InEachDatabase):
         stock.worker = stock.start(PGOPTIONS="-c default_transaction_isolation=serializable")
         stock.db.execute("SET deadlock_timeout = '1min'")
         touch = "UPDATE stock SET count = count WHERE sku = '{}'".format
+        waits_for_this_test = "SELECT count(*) FROM pg_locks WHERE pg_backend_pid() = ANY(pg_blocking_pids(pid))"
         for error in ("deadlock detected", "could not serialize"):
             sku, other = stock.add_item(), stock.add_item()
             with stock.db.transaction():
                 stock.db.execute(touch(other))
                 run = stock.order({"in-take": touch(other)}, sku)
-                until(lambda: stock.value("SELECT count(*) FROM pg_locks WHERE NOT granted"))
+                until(lambda: stock.value(waits_for_this_test))
                 stock.db.execute(touch(sku if "deadlock" in error else other))
             assert stock.outcome(run) == ("completed", 9)
             assert error in run.failed_attempts()[0].message
