@@ -28,7 +28,7 @@ async fn worker_process() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released program: make test-releases"]
+#[ignore = "needs the released program: scripts/test/releases --night"]
 async fn a_mixed_cluster_refuses_as_release_0_4_0_does_and_keeps_dead_letters_after_its_upgrade() {
     let test = TestCluster::start(ClusterOptions {
         program: &build_released(&["0.4.0"]),

@@ -20,7 +20,7 @@ use crate::support::{
 const CURRENT: &str = env!("CARGO_BIN_EXE_holdfast");
 const ORDERS: &str = "24";
 /// The newest release whose feature level is below that of this build. Only an upgrade from it raises the level.
-const LOWER_LEVEL: &str = "0.4.0";
+const LOWER_LEVEL: &str = "0.5.0";
 
 /// Runs `scripts/released`, which returns a program of a release. The first call on a machine builds it.
 pub fn build_released(args: &[&str]) -> PathBuf {
