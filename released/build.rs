@@ -2,7 +2,7 @@
 //!
 //! The function `main` of a program is private. So its module is a copy of its file, with one more function at the end.
 
-use std::{collections::BTreeMap, env, error::Error, fmt::Write, fs, path::Path};
+use std::{env, error::Error, fmt::Write, fs, path::Path};
 
 const ENTRY: &str =
     "pub fn run_main() -> std::process::ExitCode { std::process::Termination::report(main()) }";
@@ -10,20 +10,14 @@ const ENTRY: &str =
 fn main() -> Result<(), Box<dyn Error>> {
     let out = env::var("OUT_DIR")?;
     let (mut declarations, mut table) = (String::new(), String::new());
-    let mut modules_by_code = BTreeMap::new();
     for program in programs()? {
         let has_main = program.source.contains("fn main(");
-        let code = program.code();
-        if !modules_by_code.contains_key(&code) {
-            let module = format!("release_{}", program.name.replace(['.', '/', '-'], "_"));
-            let entry = if has_main { ENTRY } else { "" };
-            let copy = format!("{out}/{module}.rs");
-            fs::write(&copy, format!("{}\n{entry}\n", program.source))?;
-            writeln!(declarations, "#[path = {copy:?}] mod {module};")?;
-            modules_by_code.insert(code.clone(), module);
-        }
+        let module = format!("release_{}", program.name.replace(['.', '/', '-'], "_"));
+        let entry = if has_main { ENTRY } else { "" };
+        let copy = format!("{out}/{module}.rs");
+        fs::write(&copy, format!("{}\n{entry}\n", program.source))?;
+        writeln!(declarations, "#[path = {copy:?}] mod {module};")?;
         if has_main {
-            let module = &modules_by_code[&code];
             writeln!(table, "({:?}, {module}::run_main),", program.name)?;
         }
     }
@@ -38,15 +32,6 @@ struct Program {
     /// Such as `0.2.0/order`.
     name: String,
     source: String,
-}
-
-impl Program {
-    /// The lines that are not comments. Programs with the same ones share a module.
-    fn code(&self) -> Vec<String> {
-        let lines = self.source.lines();
-        let code = lines.filter(|line| !line.trim_start().starts_with("//"));
-        code.map(str::to_owned).collect()
-    }
 }
 
 fn programs() -> Result<Vec<Program>, Box<dyn Error>> {

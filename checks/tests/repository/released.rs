@@ -6,7 +6,7 @@
 //! that were corrected. `released/README.md` lists the tests of programs, data and nodes.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
     process::Command,
 };
@@ -252,6 +252,26 @@ fn the_list_names_every_release() {
     listed.sort();
     let folders: Vec<_> = folders.iter().map(|name| released.join(name)).collect();
     assert_eq!(folders, listed);
+}
+
+/// A copy would be compiled and run again. The data of each release needs its worker `office`, even if that has not changed.
+#[test]
+fn no_rust_program_differs_from_another_one_only_in_comments() {
+    let mut programs_by_code = BTreeMap::new();
+    for release in releases() {
+        let folder = release.join("client");
+        let names = names_in(&folder).into_iter();
+        for name in names.filter(|name| name != "office.rs") {
+            let program = folder.join(name);
+            let code: Vec<String> = read(&program)
+                .lines()
+                .filter(|line| !line.trim_start().starts_with("//"))
+                .map(str::to_owned)
+                .collect();
+            let earlier = programs_by_code.insert(code, program.clone());
+            assert_eq!(earlier, None, "delete {}", program.display());
+        }
+    }
 }
 
 /// Release 0.1.1 prints the version 0.1.0. Since then, a message can name a release by its version.
