@@ -31,6 +31,12 @@ def to_build(releases: list[str]) -> list[Any]:
     return [pytest.param(release, marks=newest if release == ALL_RELEASES[-1] else older) for release in releases]
 
 
+def with_examples(releases: list[str]) -> list[Any]:
+    """The releases as parameters of a test of their examples. `scripts/test/releases` finds older ones by their IDs."""
+    ids = {release: release if release == ALL_RELEASES[-1] else f"{release}-older_examples" for release in releases}
+    return [pytest.param(release, id=id) for release, id in ids.items()]
+
+
 def corrected(release: str) -> set[str]:
     """The lines of `corrected.txt`, which most releases do not need."""
     file = folder_of(release) / "corrected.txt"

@@ -11,11 +11,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from released import ROOT, execute, folder_of, releases_with, run_tests, stage_of, wait_until_served
+from released import ROOT, execute, folder_of, releases_with, run_tests, stage_of, wait_until_served, with_examples
 
 from support import PACKAGE, PATIENCE_S, Node
 
-pytestmark = pytest.mark.parametrize("release", releases_with("python"))
+for_each_release = pytest.mark.parametrize("release", releases_with("python"))
+for_examples_of_each_release = pytest.mark.parametrize("release", with_examples(releases_with("python")))
 
 # A program, its workflow, an input, a signal that it waits for, and the output.
 WORKERS = [
@@ -54,12 +55,14 @@ def existing(stage: Path, files: Iterable[str]) -> list[str]:
 
 
 @pytest.mark.released
+@for_examples_of_each_release
 def test_the_tests_of_the_examples_and_of_the_template_of_a_release_pass(release: str) -> None:
     stage = stage_of(release, "today")
     run_tests(release, stage, "examples", *existing(stage, TESTED.values()))
 
 
 @pytest.mark.released
+@for_examples_of_each_release
 def test_the_django_shop_of_a_release_passes_its_tests_with_sqlite(release: str, tmp_path: Path) -> None:
     package = stage_of(release, "today") / "python"
     shop = package / "examples/django_shop"
@@ -73,6 +76,7 @@ def test_the_django_shop_of_a_release_passes_its_tests_with_sqlite(release: str,
     execute([python, "-m", "pytest", *options], shop, PYTHONPATH=f"{package}{os.pathsep}{tmp_path}")
 
 
+@for_each_release
 def test_the_journals_that_a_release_has_written_fit_its_code_for_a_value_of_every_type(release: str) -> None:
     exports = folder_of(release) / "expected/exports.json.gz"
     path = f"{PACKAGE}{os.pathsep}{folder_of(release) / 'python'}"
@@ -80,6 +84,7 @@ def test_the_journals_that_a_release_has_written_fit_its_code_for_a_value_of_eve
 
 
 @pytest.mark.released
+@for_examples_of_each_release
 def test_the_examples_and_the_template_of_a_release_run_unchanged(release: str, node: Node) -> None:
     examples = stage_of(release, "today") / "python/examples"
     files = [*examples.glob("*.py"), *examples.glob("template/*.py")]
@@ -99,7 +104,14 @@ def test_the_examples_and_the_template_of_a_release_run_unchanged(release: str, 
 
 
 @pytest.mark.released
+@for_each_release
 def test_the_package_of_a_release_passes_its_tests_of_the_protocol_with_todays_host(release: str) -> None:
     stage = stage_of(release, "own")
-    tests = [*existing(stage, TESTS_OF_PROTOCOL), "examples", "--ignore=examples/agent", "--ignore=examples/guides"]
-    run_tests(release, stage, *tests, HOLDFAST_HOST=os.environ["TODAYS_HOST"])
+    run_tests(release, stage, *existing(stage, TESTS_OF_PROTOCOL), HOLDFAST_HOST=os.environ["TODAYS_HOST"])
+
+
+@pytest.mark.released
+@for_examples_of_each_release
+def test_the_package_of_a_release_passes_the_tests_of_its_examples_with_todays_host(release: str) -> None:
+    tests = ["examples", "--ignore=examples/agent", "--ignore=examples/guides"]
+    run_tests(release, stage_of(release, "own"), *tests, HOLDFAST_HOST=os.environ["TODAYS_HOST"])

@@ -11,7 +11,7 @@ import { Program } from "../support/program.ts";
 import { assertKeepsTypes, correctedIn, RELEASES } from "./released.ts";
 
 const WITHIN_MS = 600_000;
-const { STAGES, TODAYS_HOST } = process.env;
+const { STAGES = "", TODAYS_HOST } = process.env;
 assert.ok(STAGES && TODAYS_HOST, "run scripts/test/releases");
 
 /** Runs Node in a folder, and returns what it prints. */
@@ -36,9 +36,11 @@ function withoutCorrected(release: string): string[] {
   return names.map((name) => `--test-skip-pattern=^${name}$`);
 }
 
-for (const release of RELEASES) {
+function addTestsOf(release: string): void {
   const stage = join(STAGES, release, "today/typescript");
   const options = ["--test", "--test-reporter=tap", ...withoutCorrected(release)];
+  // `scripts/test/releases` finds the tests for the night by this name.
+  const examples = release === RELEASES.at(-1) ? release : `${release}, older examples`;
 
   async function runTests(folder: string, patterns: string[], variables?: NodeJS.ProcessEnv): Promise<void> {
     // Node passes if a pattern matches no file.
@@ -47,40 +49,43 @@ for (const release of RELEASES) {
     }
   }
 
-  describe(`release ${release}`, { concurrency: 3 }, () => {
-    test("its examples and the code of its guides pass their tests", async () => {
-      await runTests(stage, ["examples/*.test.ts", "examples/guides/*.test.ts"]);
-    });
+  test(`${examples}: its examples and the code of its guides pass their tests`, async () => {
+    await runTests(stage, ["examples/*.test.ts", "examples/guides/*.test.ts"]);
+  });
 
-    test("its examples type-check, and the type checker infers and refuses what it did", async () => {
-      const include = ["examples/*.ts", "examples/guides", "test/types.check.ts"];
-      writeFileSync(join(stage, "programs.json"), JSON.stringify({ extends: "./tsconfig.json", include }));
-      await checkTypes(stage, "programs.json");
-    });
+  test(`${release}: its examples type-check, and the type checker infers and refuses what it did`, async () => {
+    const include = ["examples/*.ts", "examples/guides", "test/types.check.ts"];
+    writeFileSync(join(stage, "programs.json"), JSON.stringify({ extends: "./tsconfig.json", include }));
+    await checkTypes(stage, "programs.json");
+  });
 
-    test("the installed package has all its names, options and types", () => {
-      assertKeepsTypes(release, join(stage, "node_modules/holdfast/dist/types"));
-    });
+  test(`${release}: the installed package has all its names, options and types`, () => {
+    assertKeepsTypes(release, join(stage, "node_modules/holdfast/dist/types"));
+  });
 
-    test("its template type-checks, passes its tests, and runs on a folder", async (t) => {
-      await checkTypes(stage, "template");
-      await runTests(stage, ["template/*.test.ts"]);
-      const program = new Program(t, join(stage, "template/main.ts"), { env: { HOLDFAST_FOLDER_IDLE: "5s" } });
-      await program.printed(/^hello, world, a second later$/m);
-      assert.equal(await program.stop(), 0);
-    });
+  test(`${examples}: its template type-checks, passes its tests, and runs on a folder`, async (t) => {
+    await checkTypes(stage, "template");
+    await runTests(stage, ["template/*.test.ts"]);
+    const program = new Program(t, join(stage, "template/main.ts"), { env: { HOLDFAST_FOLDER_IDLE: "5s" } });
+    await program.printed(/^hello, world, a second later$/m);
+    assert.equal(await program.stop(), 0);
+  });
 
-    for (const project of ["agent", "mcp", "nextjs", "webhooks"]) {
-      if (!existsSync(join(stage, "examples", project))) continue; // earlier releases have fewer projects
-      test(`its project ${project} type-checks and passes its tests`, async () => {
-        await checkTypes(join(stage, "examples", project));
-        await runTests(join(stage, "examples", project), ["*.test.ts"]);
-      });
-    }
-
-    test("its package passes its tests of the protocol with today's host", async () => {
-      const files = ["test/operations.test.ts", "test/client.test.ts"];
-      await runTests(join(STAGES, release, "own/typescript"), files, { HOLDFAST_HOST: TODAYS_HOST });
+  for (const project of ["agent", "mcp", "nextjs", "webhooks"]) {
+    if (!existsSync(join(stage, "examples", project))) continue; // earlier releases have fewer projects
+    test(`${examples}: its project ${project} type-checks and passes its tests`, async () => {
+      await checkTypes(join(stage, "examples", project));
+      await runTests(join(stage, "examples", project), ["*.test.ts"]);
     });
+  }
+
+  test(`${release}: its package passes its tests of the protocol with today's host`, async () => {
+    const files = ["test/operations.test.ts", "test/client.test.ts"];
+    await runTests(join(STAGES, release, "own/typescript"), files, { HOLDFAST_HOST: TODAYS_HOST });
   });
 }
+
+// The newest release has the longest tests, so it begins.
+describe("the programs of a release", { concurrency: 3 }, () => {
+  for (const release of [...RELEASES].reverse()) addTestsOf(release);
+});
