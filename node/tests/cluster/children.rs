@@ -77,7 +77,7 @@ async fn a_child_starts_in_the_partition_of_its_parent_and_is_refused_for_anothe
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_child_of_a_misspelled_workflow_counts_as_an_open_run_without_a_worker() {
-    let cluster = Cluster::formed(1).await;
+    let cluster = Cluster::one_node().await;
     let mut worker = worker_with_protocol_3(&cluster, hello(1)).await;
     cluster.start("order-1").await;
     let drive = worker.drive().await;

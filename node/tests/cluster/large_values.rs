@@ -32,7 +32,7 @@ async fn save(worker: &mut Worker, grant: &v1::Grant, value: &str) -> v1::Saved 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_saved_value_is_acknowledged_and_comes_with_the_next_attempt() {
-    let cluster = Cluster::formed(1).await;
+    let cluster = Cluster::one_node().await;
     let mut worker = worker_with_protocol_3(&cluster, hello(1)).await;
     cluster.start("order-1").await;
     let drive = worker.drive().await;
@@ -66,7 +66,7 @@ async fn a_saved_value_is_acknowledged_and_comes_with_the_next_attempt() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_with_an_older_protocol_learns_why_it_cannot_send_saved_and_large_values() {
-    let cluster = Cluster::formed(1).await;
+    let cluster = Cluster::one_node().await;
     let mut worker = cluster.worker(1).await;
     let refused = save(&mut worker, &v1::Grant::default(), "1").await;
     assert_eq!(refused.outcome(), v1::SaveOutcome::Refused);
@@ -89,7 +89,7 @@ const TOKEN: &str = "0123456789abcdef0123456789abcdef";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_large_output_comes_back_whole_to_workers_and_people() {
-    let cluster = Cluster::formed(1).await;
+    let cluster = Cluster::one_node().await;
     let mut worker = worker_with_protocol_3(&cluster, hello(1)).await;
     cluster.start("order-1").await;
     let drive = worker.drive().await;
@@ -160,7 +160,7 @@ async fn assert_large_inputs_find_room_together(cluster: &Cluster) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_step_with_a_large_input_leaves_a_worker_of_an_older_release_for_a_current_one() {
-    let cluster = Cluster::formed(1).await;
+    let cluster = Cluster::one_node().await;
     let mut driver = worker_with_protocol_3(&cluster, hello(1)).await;
     let bank = |process: &str| v1::Hello {
         queue: "bank".into(),
@@ -194,7 +194,7 @@ async fn a_step_with_a_large_input_leaves_a_worker_of_an_older_release_for_a_cur
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_run_with_a_large_output_leaves_a_worker_of_an_older_release_for_a_current_one() {
-    let cluster = Cluster::formed(1).await;
+    let cluster = Cluster::one_node().await;
     let bank = v1::Hello {
         queue: "bank".into(),
         process: "bank".into(),

@@ -1,4 +1,4 @@
-//! Tests of three nodes in one process, with clients and workers that use them over the network.
+//! Tests of clusters in one process, with clients and workers that use them over the network.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 

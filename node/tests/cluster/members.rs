@@ -313,7 +313,7 @@ async fn a_changed_advertised_address_applies_although_the_old_one_still_answers
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_incomplete_address_of_a_node_is_refused_with_its_field() {
-    let cluster = Cluster::formed(1).await;
+    let cluster = Cluster::one_node().await;
     let mut admin = cluster.admin(0);
     let add = v1::AddNodeRequest {
         peer: "::1".into(),

@@ -29,7 +29,7 @@ async fn send_in_parts(worker: &mut Worker, message: From) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn heartbeats_are_echoed_while_a_large_message_is_on_its_way() {
-    let cluster = Cluster::formed(1).await;
+    let cluster = Cluster::one_node().await;
     let hello = v1::Hello {
         accepts_parts: true,
         ..hello(1)
@@ -81,7 +81,7 @@ async fn heartbeats_are_echoed_while_a_large_message_is_on_its_way() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_large_message_does_not_wait_for_others_that_have_only_begun() {
-    let cluster = Cluster::formed(1).await;
+    let cluster = Cluster::one_node().await;
     let mut workers = Vec::new();
     for _ in 0..4 {
         let mut worker = cluster.worker(1).await;

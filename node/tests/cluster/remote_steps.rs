@@ -142,7 +142,7 @@ async fn report(cluster: &Cluster, node: usize, attempt: &v1::Assignment) -> v1:
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_free_worker_gets_the_step_of_the_run_with_the_highest_priority() {
-    let cluster = Cluster::formed(1).await;
+    let cluster = Cluster::one_node().await;
     let mut driver = cluster.worker(1).await;
     wait_for_bank(&cluster, &mut driver, "order-1").await;
     let urgent = v1::StartRequest {
@@ -360,7 +360,7 @@ async fn heartbeats_keep_the_leases_that_they_name_and_say_when_a_step_has_to_st
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_heartbeat_of_an_attempt_counts_although_another_one_has_sent_too_much_progress() {
-    let cluster = Cluster::formed(1).await;
+    let cluster = Cluster::one_node().await;
     let node = cluster.leader(1).await;
     let mut driver = cluster.worker(1).await;
     let session = register(&cluster, node).await;

@@ -30,7 +30,7 @@ async fn start_with_key(cluster: &Cluster, run: &str) -> Result<v1::StartReply, 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_next_run_of_a_serial_key_begins_when_the_one_before_has_ended() {
-    let cluster = Cluster::formed(1).await;
+    let cluster = Cluster::one_node().await;
     let mut worker = cluster.worker(1).await;
     start_with_key(&cluster, "order-1").await.unwrap();
     let next = start_with_key(&cluster, "order-2").await.unwrap();

@@ -13,7 +13,7 @@ use crate::{
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_run_goes_from_start_to_finish() {
-    let cluster = Cluster::formed(1).await;
+    let cluster = Cluster::one_node().await;
     let mut worker = cluster.worker(1).await;
     let started = cluster.start("order-1").await;
     assert!(started.created && started.position.unwrap().index > 0);
@@ -94,7 +94,7 @@ async fn a_start_that_waits_at_a_follower_does_not_return_the_failure_of_an_earl
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_start_that_waits_returns_in_time_if_the_run_does_not_end() {
-    let cluster = Cluster::formed(1).await;
+    let cluster = Cluster::one_node().await;
     let _worker = cluster.worker(1).await;
     let request = v1::StartRequest {
         wait_ms: 50,
@@ -200,7 +200,7 @@ async fn a_follower_forwards_changes_to_the_leader_and_reads_its_own_rows() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_repeated_start_attaches_and_another_input_is_a_conflict() {
-    let cluster = Cluster::formed(1).await;
+    let cluster = Cluster::one_node().await;
     let _worker = cluster.worker(1).await;
     let first = cluster.start("order-1").await;
     let repeated = cluster.start("order-1").await;
@@ -217,7 +217,7 @@ async fn a_repeated_start_attaches_and_another_input_is_a_conflict() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_invalid_request_is_refused_before_it_is_proposed_with_the_reason() {
-    let cluster = Cluster::formed(1).await;
+    let cluster = Cluster::one_node().await;
     let unregistered = cluster.refused_start(start("order-1")).await;
     assert_eq!(codes(&unregistered), (Code::NotFound, "HF3003".to_owned()));
     let _worker = cluster.worker(1).await;

@@ -112,7 +112,7 @@ async fn a_schedule_that_is_created_again_starts_no_run_beside_an_open_one(clust
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_schedule_that_could_never_start_a_run_is_refused_with_what_to_do() {
-    let cluster = Cluster::formed(1).await;
+    let cluster = Cluster::one_node().await;
     let refusal = async |change: fn(&mut v1::CreateScheduleRequest)| {
         let mut request = every_second();
         change(&mut request);

@@ -45,7 +45,7 @@ async fn a_worker_that_is_cut_off_keeps_its_term_if_all_nodes_restart_at_once() 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_cannot_choose_its_own_term() {
-    let cluster = Cluster::formed(1).await;
+    let cluster = Cluster::one_node().await;
     let hello = v1::Hello {
         process: "a:lease-3600000".into(),
         ..hello(1)

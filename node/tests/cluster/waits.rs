@@ -109,7 +109,7 @@ async fn a_question_of_any_partition_is_listed_and_answered_once_through_any_nod
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_signal_and_a_timer_wake_a_suspended_run() {
-    let cluster = Cluster::formed(1).await;
+    let cluster = Cluster::one_node().await;
     let mut worker = cluster.worker(1).await;
     cluster.start("order-1").await;
     let drive = worker.drive().await;

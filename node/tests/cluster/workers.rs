@@ -16,7 +16,7 @@ use crate::{
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_repeated_advance_gets_its_first_answer() {
-    let cluster = Cluster::formed(1).await;
+    let cluster = Cluster::one_node().await;
     let mut worker = cluster.worker(1).await;
     cluster.start("order-1").await;
     let drive = worker.drive().await;
@@ -30,7 +30,7 @@ async fn a_repeated_advance_gets_its_first_answer() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stale_fence_changes_nothing() {
-    let cluster = Cluster::formed(1).await;
+    let cluster = Cluster::one_node().await;
     let mut worker = cluster.worker(1).await;
     cluster.start("order-1").await;
     let drive = worker.drive().await;
@@ -46,7 +46,7 @@ async fn a_stale_fence_changes_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_worker_is_warned_if_another_queue_has_its_workflow() {
-    let cluster = Cluster::formed(1).await;
+    let cluster = Cluster::one_node().await;
     let mut first = cluster.worker(1).await;
     cluster.start("order-1").await;
     first.drive().await; // it is connected
@@ -85,7 +85,7 @@ async fn a_follower_sends_a_worker_to_the_leader() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_with_the_function_in_memory_gets_new_rows_only_and_the_journal_on_request() {
-    let cluster = Cluster::formed(1).await;
+    let cluster = Cluster::one_node().await;
     let mut worker = cluster.worker(1).await;
     cluster.start("order-1").await;
     let first = worker.drive().await;
@@ -119,7 +119,7 @@ async fn a_worker_with_the_function_in_memory_gets_new_rows_only_and_the_journal
 #[cfg(feature = "chaos")]
 #[tokio::test(flavor = "multi_thread")]
 async fn a_run_is_not_sent_again_with_a_step_that_has_completed_since_the_message_was_made() {
-    let cluster = Cluster::formed(1).await;
+    let cluster = Cluster::one_node().await;
     let mut worker = cluster.worker(1).await;
     cluster.start("order-1").await;
     let drive = worker.drive().await;
@@ -172,7 +172,7 @@ fn hold_back_next_grant() -> (
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_that_has_dropped_a_function_gets_the_whole_journal_without_asking() {
-    let cluster = Cluster::formed(1).await;
+    let cluster = Cluster::one_node().await;
     let mut worker = cluster.worker(1).await;
     cluster.start("order-1").await;
     let first = worker.drive().await;
@@ -194,7 +194,7 @@ async fn a_worker_that_has_dropped_a_function_gets_the_whole_journal_without_ask
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_that_shuts_down_gets_no_more_runs() {
-    let cluster = Cluster::formed(1).await;
+    let cluster = Cluster::one_node().await;
     let mut leaving = cluster.worker(1).await;
     let credit = v1::Credit {
         drives: 1000, // as before, because the worker has got none of them
@@ -216,7 +216,7 @@ async fn a_worker_that_shuts_down_gets_no_more_runs() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_step_that_must_not_be_repeated_pauses_no_run_if_its_worker_leaves_before_it_begins() {
-    let cluster = Cluster::formed(1).await;
+    let cluster = Cluster::one_node().await;
     let mut leaving = worker_with_protocol_3(&cluster, hello(1)).await;
     cluster.start("order-1").await;
     let drive = leaving.drive().await;
@@ -257,7 +257,7 @@ async fn a_worker_has_to_attach_again_if_the_leases_that_it_returns_are_not_reco
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_silent_worker_loses_its_session_and_another_one_gets_its_run() {
-    let cluster = Cluster::formed_with(1, short_leases).await;
+    let cluster = Cluster::one_node_with(short_leases).await;
     let hello = hello(1);
     let mut silent = cluster.worker_with(hello.clone()).await;
     cluster.start("order-1").await;
@@ -279,7 +279,7 @@ async fn a_silent_worker_loses_its_session_and_another_one_gets_its_run() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn workers_are_notified_when_a_run_is_quarantined_because_its_workers_died() {
-    let cluster = Cluster::formed_with(1, short_leases).await;
+    let cluster = Cluster::one_node_with(short_leases).await;
     let mut silent = cluster.worker(1).await;
     cluster.start("order-1").await;
     silent.drive().await;
@@ -391,7 +391,7 @@ async fn a_beat_is_echoed_until_the_leader_is_alone() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_step_of_another_queue_goes_to_its_worker_while_the_run_has_no_driver() {
-    let cluster = Cluster::formed(1).await;
+    let cluster = Cluster::one_node().await;
     let mut driver = cluster.worker(1).await;
     let bank = v1::Hello {
         queue: "bank".into(),
@@ -446,7 +446,7 @@ async fn a_step_of_another_queue_goes_to_its_worker_while_the_run_has_no_driver(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_learns_when_a_failed_step_is_tried_again() {
-    let cluster = Cluster::formed(1).await;
+    let cluster = Cluster::one_node().await;
     let mut worker = cluster.worker(1).await;
     cluster.start("order-1").await;
     let drive = worker.drive().await;
@@ -496,7 +496,7 @@ pub async fn next_report_outcome(worker: &mut Worker) -> v1::ReportOutcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_step_passes_its_limit_before_hundreds_of_older_steps_whose_workers_are_away() {
-    let cluster = Cluster::formed(1).await;
+    let cluster = Cluster::one_node().await;
     let mut worker = cluster.worker(1).await;
     let limited = |entry, queue: &str| {
         let mut intent = charge(entry);
@@ -574,7 +574,7 @@ async fn a_cancelled_run_undoes_its_completed_steps() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_place_of_a_terminated_run_is_free_after_a_lease_term_if_its_worker_never_reports() {
-    let cluster = Cluster::formed_with(1, short_leases).await;
+    let cluster = Cluster::one_node_with(short_leases).await;
     let erp = v1::NamedLimit {
         name: "erp".into(),
         spec: Some(v1::LimitSpec {

@@ -1,4 +1,4 @@
-//! Test support: a cluster of three nodes in this process, and a worker whose messages the test sends.
+//! Test support: a cluster in this process, and a worker whose messages the test sends.
 
 pub mod cart;
 pub mod function;
@@ -126,7 +126,20 @@ impl Cluster {
 
     /// Forms a cluster of three nodes, whose settings `set` may change.
     pub async fn formed_with(partitions: u32, set: impl Fn(Overrides) -> Overrides) -> Self {
-        let folders: Vec<TempDir> = (0..3).map(|_| tempfile::tempdir().unwrap()).collect();
+        Self::form(3, partitions, set).await
+    }
+
+    /// A cluster with one partition, for tests that stop no node and use no follower.
+    pub async fn one_node() -> Self {
+        Self::one_node_with(|overrides| overrides).await
+    }
+
+    pub async fn one_node_with(set: impl Fn(Overrides) -> Overrides) -> Self {
+        Self::form(1, 1, set).await
+    }
+
+    async fn form(nodes: usize, partitions: u32, set: impl Fn(Overrides) -> Overrides) -> Self {
+        let folders: Vec<TempDir> = (0..nodes).map(|_| tempfile::tempdir().unwrap()).collect();
         let starting = (1..)
             .zip(&folders)
             .map(|(id, folder)| TestNode::start(set(settings_of(id, folder.path()))));
