@@ -22,6 +22,7 @@ processors = $$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
 programs = $${PROGRAMS:-$${CARGO_TARGET_DIR:-target}/debug}
 bin = "$(programs)/holdfast"
 debug_packages = "$${CARGO_TARGET_DIR:-target}/debug/package"
+server = $(if $(PROGRAMS),true,$(program))
 harness = $(if $(PROGRAMS),,$(program) --bin jepsen)
 jepsen = "$(programs)/jepsen"
 # The simulation of clusters replaces disks, networks and clocks at compile time, so it has a target folder of its own.
@@ -72,12 +73,18 @@ fix: ## formats the code and applies lints
 	cargo clippy --workspace --all-targets --all-features --fix --allow-dirty --allow-staged
 
 ## Everything
-ci_parts = check-format check-typescript check-dependencies check-workflows test test-second-tier test-budgets test-newest-node \
-  test-databases test-namespaces test-nginx test-openapi test-manifests test-wheels \
-  test-console-short test-guest-faults test-bank faults test-releases
-ci_background_parts = last-release check-rust check-python sim-ci
+ci_parts = test second-tier-rust second-tier-typescript test-budgets test-namespaces test-console-short test-releases \
+  test-guest-faults test-bank faults
+ci_early_parts = check-format check-typescript check-dependencies check-workflows second-tier-python test-databases test-nginx \
+  test-openapi test-manifests test-wheels test-demo-typescript
+ci_background_parts = build-tests last-release check-rust check-python sim-ci
 ci: ## runs the demo, and everything else that CI runs
-	@scripts/ci '$(ci_parts)' '$(ci_background_parts)'
+	@scripts/ci '$(ci_early_parts)' '$(ci_parts)' '$(ci_background_parts)'
+build-tests:
+	@$(ready)
+	scripts/test/rust --build --bin jepsen --bin budgets --example released
+second-tier-%:
+	@LANGUAGES=$* $(MAKE) --no-print-directory test-second-tier
 last-release:
 	@$(ready)
 	scripts/released
@@ -189,12 +196,11 @@ test-typescript: ## runs the tests of the TypeScript package and of its examples
 	$(ready)
 	$(program) --example languages
 	scripts/test/typescript $(if $(ONLY),'--only=$(ONLY)')
-test-newest-node: ## runs the quick tests in TypeScript, `make demo-typescript` and the examples agent and mcp with the newest Node.js (needs it, or micromamba)
-	@scripts/setup python3 strip:binutils pgrep:procps
+test-newest-node: ## runs the quick tests in TypeScript, the adapter for the AI SDK and the examples agent and mcp with the newest Node.js (needs it, or micromamba)
+	@scripts/setup python3 strip:binutils
 	$(ready)
 	$(program)
 	scripts/tools/with-node newest scripts/test/typescript --quick
-	scripts/tools/with-node newest scripts/try/first-project typescript
 	scripts/tools/with-node newest scripts/try/examples $(bin) agent mcp
 test-node-versions: ## runs all tests in TypeScript and `make test-npm` with Node.js 20, 22, 24 and 26 (VERSIONS='22 24' selects some)
 	@scripts/setup $(python_with_venv) strip:binutils pgrep:procps
@@ -234,9 +240,14 @@ test-older-releases: ## runs the tests that need a build of an older release tha
 	scripts/test/releases --night
 test-wheels: ## tries `make demo-python`, and installs its wheels without Rust (WHEELS=FOLDER tries these instead, as root)
 	@scripts/setup $(python_with_venv) strip:binutils pgrep:procps
-	$(if $(WHEELS),,$(ready); $(program); scripts/try/first-project python)
+	$(if $(WHEELS),,$(ready); $(server); scripts/try/first-project python)
 	scripts/try/wheels $(if $(WHEELS),'$(WHEELS)',$(debug_packages))
 	scripts/try/pip-git --without-cargo
+test-demo-typescript: ## tries `make demo-typescript` (Node.js 20.19)
+	@scripts/setup python3 strip:binutils pgrep:procps
+	$(ready)
+	$(server)
+	scripts/try/first-project typescript
 test-npm: ## tries `make demo-typescript`, and installs its package with npm and Yarn (TARBALL=FILE tries this one instead)
 	@scripts/setup python3 strip:binutils pgrep:procps
 	$(if $(TARBALL),,$(ready); $(program); scripts/try/first-project typescript)
@@ -266,7 +277,7 @@ test-container-image: ## packs the container image, and audits orders on three n
 test-manifests: ## validates the Kubernetes manifests and docker/compose.yaml, with their commands and settings
 	@scripts/setup $(python_with_venv)
 	$(ready)
-	$(program)
+	$(server)
 	scripts/test/manifests $(bin)
 test-monitoring: ## tests the alerts and the dashboard with Prometheus and three nodes
 	@scripts/setup promtool:prometheus
@@ -277,7 +288,7 @@ test-monitoring: ## tests the alerts and the dashboard with Prometheus and three
 test-openapi: ## validates docs/openapi.json, and starts a run with a Python client that is generated from it
 	@scripts/setup $(python_with_venv)
 	$(ready)
-	$(program)
+	$(server)
 	scripts/test/openapi $(bin)
 test-namespaces: ## tests what needs namespaces: packet rules of the tests under faults, and signals in containers (root)
 	@scripts/setup /proc ip:iproute2 iptables
@@ -291,7 +302,7 @@ test-databases: ## tests steps that write to PostgreSQL and SQLite, in Python an
 test-nginx: ## tests deploy/nginx with workers and clients that reach nothing but nginx (root, Node.js 20.19; LENGTH=long adds the long tests)
 	@scripts/setup /proc $(python_with_venv) ip:iproute2 iptables curl
 	$(ready)
-	$(program)
+	$(server)
 	scripts/test/nginx $(if $(filter long,$(LENGTH)),,-m 'not long') $(if $(ONLY),-k '$(ONLY)')
 
 ## Test under faults

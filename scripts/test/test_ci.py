@@ -10,7 +10,7 @@ import pytest
 ROOT = Path(__file__).parents[2]
 MAKEFILE = """
 ci:
-\t@scripts/ci 'quick $(MORE)' slow
+\t@scripts/ci '$(MORE)' quick slow
 demo:
 \t@:
 quick:

@@ -2,7 +2,7 @@
 //!
 //! The same seed gives the same run, since nothing here reads the real machine. A process
 //! that ends loses what a real one loses: the memory of its databases, the unsynced parts of
-//! its files, and its connections. `jepsen::sim::cluster_simulation` decides which fault happens when.
+//! its files, and its connections. `holdfast_sim::cluster_simulation` decides which fault happens when.
 
 pub mod disk;
 pub(crate) mod machine;
