@@ -234,7 +234,7 @@ test-releases: ## tests programs, workers, nodes and data of earlier releases to
 	@scripts/setup /proc $(python_with_venv) faketime
 	$(ready)
 	scripts/test/releases
-test-older-releases: ## runs the tests that need a build of an older release than the last one
+test-older-releases: ## runs the examples of older releases than the last one, and the tests that need their builds
 	@scripts/setup /proc $(python_with_venv) faketime
 	$(ready)
 	scripts/test/releases --night
