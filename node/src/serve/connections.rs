@@ -27,7 +27,7 @@ use tokio::{
     net::TcpListener,
     sync::watch,
     task::{self, JoinSet},
-    time::Instant,
+    time::{Instant, timeout_at},
 };
 use tonic::codegen::Service;
 
@@ -51,6 +51,9 @@ const WARNING_INTERVAL: Duration = Duration::from_mins(1);
 /// How many connections may be open beyond the limit, while others close for them. If the limit is small, it is an
 /// eighth of the limit.
 const CLOSING_MAX: usize = 32;
+/// How long a new connection waits for those that close. An idle one closes as soon as its task runs, but one with a
+/// call may take minutes.
+const CLOSING_WAIT: Duration = Duration::from_secs(1);
 /// Enough for monitoring systems and load balancers.
 const ADMIN_CONNECTIONS_MAX: usize = 256;
 /// An HTTP/2 peer that has disappeared is noticed by a ping.
@@ -110,12 +113,14 @@ struct Connections {
     tasks: JoinSet<()>,
     /// The connections that are not closing.
     active: HashMap<task::Id, Arc<Activity>>,
+    /// Since when too many connections are closing.
+    full_since: Option<Instant>,
     last_warning: Option<Instant>,
 }
 
 impl Connections {
     /// Closes the longest idle connection if there are too many. Returns whether one more can be accepted.
-    fn make_room(&mut self, max: usize) -> bool {
+    async fn make_room(&mut self, max: usize) -> bool {
         let max = max - self.open.outgoing.load(Ordering::Relaxed).min(max / 2);
         if self.active.len() < max {
             return true;
@@ -136,7 +141,25 @@ impl Connections {
         if let Some(activity) = longest_idle.and_then(|id| self.active.remove(&id)) {
             activity.close.notify_one();
         }
-        self.tasks.len() <= max.saturating_add((max / 8).clamp(1, CLOSING_MAX))
+        let open_max = max.saturating_add((max / 8).clamp(1, CLOSING_MAX));
+        while self.tasks.len() > open_max {
+            // All new connections share one deadline, so that they are refused quickly while calls keep the others open.
+            let deadline = *self.full_since.get_or_insert_with(Instant::now) + CLOSING_WAIT;
+            if timeout_at(deadline, self.remove_closed()).await.is_err() {
+                return false;
+            }
+        }
+        self.full_since = None;
+        true
+    }
+
+    /// Waits until a connection has closed. Returns `None` if none is open.
+    async fn remove_closed(&mut self) -> Option<()> {
+        let ended = self.tasks.join_next_with_id().await?;
+        let id = ended.map_or_else(|error| error.id(), |(id, ())| id);
+        self.active.remove(&id);
+        self.report_count();
+        Some(())
     }
 
     /// Returns whether the log may mention a problem with the number of connections again.
@@ -172,18 +195,14 @@ pub(crate) async fn serve(
         listener_start: Instant::now(),
         tasks: JoinSet::new(),
         active: HashMap::new(),
+        full_since: None,
         last_warning: None,
     };
     connections.report_count();
     loop {
         let accepted = tokio::select! {
             () = stopped(&mut stop) => break,
-            Some(ended) = connections.tasks.join_next_with_id() => {
-                let id = ended.map_or_else(|error| error.id(), |(id, ())| id);
-                connections.active.remove(&id);
-                connections.report_count();
-                continue;
-            }
+            Some(()) = connections.remove_closed() => continue,
             accepted = listener.accept() => accepted,
         };
         if let Ok((stream, address)) = &accepted
@@ -195,7 +214,7 @@ pub(crate) async fn serve(
             }
             continue;
         }
-        let has_room = connections.make_room(limits.connections_max);
+        let has_room = connections.make_room(limits.connections_max).await;
         let (stream, address) = match accepted {
             Ok(accepted) if has_room => accepted,
             Ok(_) => continue, // Dropping the connection closes it.
@@ -463,6 +482,19 @@ mod tests {
         }
         for stream in &mut new {
             assert!(request(stream).await.starts_with("HTTP/1.1 200"));
+        }
+    }
+
+    #[tokio::test]
+    async fn the_last_connections_of_a_burst_are_served_although_it_outruns_those_that_close() {
+        let (address, _stop, idle) = start_full_server().await;
+        // These calls block the only thread, so the server finds the whole burst waiting.
+        let connect = |_| std::net::TcpStream::connect(address).unwrap();
+        let burst: Vec<_> = (0..20).map(connect).collect();
+        for stream in &burst[burst.len() - idle.len()..] {
+            stream.set_nonblocking(true).unwrap();
+            let mut stream = TcpStream::from_std(stream.try_clone().unwrap()).unwrap();
+            assert!(request(&mut stream).await.starts_with("HTTP/1.1 200"));
         }
     }
 
