@@ -42,6 +42,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str, Option<&str>)] = &[
     ("holdfast-jepsen", "holdfast", None),
     ("holdfast-jepsen", "holdfast-local", None),
     ("holdfast-jepsen", "holdfast-proto", None),
+    ("holdfast-judge", "holdfast", None),
     ("holdfast-sim", "holdfast-codec", None),
     ("holdfast-sim", "holdfast-node", None),
     ("holdfast-sim", "holdfast-proto", None),

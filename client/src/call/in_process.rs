@@ -55,6 +55,14 @@ impl InProcess {
         (Self(sender), connections)
     }
 
+    pub(crate) fn open(&self) -> io::Result<DuplexStream> {
+        let (client, cluster) = duplex(BUFFER_BYTES);
+        self.0.send(cluster).map(|()| client).map_err(|_| {
+            let why = "the test cluster was dropped";
+            io::Error::new(io::ErrorKind::ConnectionRefused, why)
+        })
+    }
+
     pub(super) async fn connect(&self) -> Result<Channel, transport::Error> {
         // The connector ignores this address.
         let endpoint = Endpoint::from_static("http://test-cluster");
@@ -72,11 +80,6 @@ impl Service<Uri> for InProcess {
     }
 
     fn call(&mut self, _: Uri) -> Self::Future {
-        let (client, cluster) = duplex(BUFFER_BYTES);
-        let sent = self.0.send(cluster).map_err(|_| {
-            let why = "the test cluster was dropped";
-            io::Error::new(io::ErrorKind::ConnectionRefused, why)
-        });
-        ready(sent.map(|()| TokioIo::new(client)))
+        ready(self.open().map(TokioIo::new))
     }
 }

@@ -33,6 +33,10 @@ impl Commits {
         self.crashed_at = None;
     }
 
+    pub(super) fn cancel_crash(&mut self) {
+        self.crash = None;
+    }
+
     /// Counts a commit. Returns the moment at which its worker has to be killed, if it has to.
     pub(super) fn next(&mut self, describe: impl FnOnce() -> String) -> Option<Moment> {
         self.count += 1;

@@ -65,6 +65,7 @@ mod payloads;
 mod replay;
 mod requests;
 mod server;
+mod stage;
 mod state;
 mod streams;
 mod time;
@@ -78,11 +79,13 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use holdfast_scheduler::time::Millis;
+use holdfast_scheduler::{ids::FeatureLevel, levels, time::Millis};
 use tokio::runtime::{Builder, Runtime};
 
 pub use crashes::crash_everywhere;
 pub use replay::{ReplayError, replay};
+#[doc(hidden)]
+pub use stage::Stage;
 #[doc(hidden)]
 pub use traffic::Traffic;
 
@@ -124,9 +127,13 @@ impl TestCluster {
     /// # Panics
     /// The system cannot start another thread.
     pub fn new() -> Self {
+        Self::with_level(levels::NEWEST)
+    }
+
+    fn with_level(level: FeatureLevel) -> Self {
         notice::show_in_failed_tests();
         let (connections, incoming) = InProcess::new();
-        let node = Arc::new(Node::new(connections.clone()));
+        let node = Arc::new(Node::new(connections.clone(), level));
         // It has a thread of its own, because the test may block its thread.
         let runtime = Builder::new_multi_thread()
             .worker_threads(1)

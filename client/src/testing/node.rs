@@ -8,7 +8,10 @@ use std::{
 
 use bytes::Bytes;
 use futures::FutureExt;
-use holdfast_scheduler::{ids::Fence, time::Timestamp};
+use holdfast_scheduler::{
+    ids::{FeatureLevel, Fence},
+    time::Timestamp,
+};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -43,7 +46,7 @@ pub(super) struct Node {
     state: Mutex<State>,
     /// Notified after each change.
     changes: watch::Sender<()>,
-    connections: InProcess,
+    pub(super) connections: InProcess,
     pub(super) faults: Faults,
     workers: Mutex<Workers>,
 }
@@ -57,9 +60,9 @@ struct Workers {
 }
 
 impl Node {
-    pub(super) fn new(connections: InProcess) -> Self {
+    pub(super) fn new(connections: InProcess, level: FeatureLevel) -> Self {
         Self {
-            state: Mutex::new(State::new()),
+            state: Mutex::new(State::new(level)),
             changes: watch::Sender::new(()),
             connections,
             faults: Faults::default(),

@@ -4,7 +4,7 @@
 //! is decided by the same functions as on real nodes.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     time::Instant,
 };
 
@@ -15,7 +15,7 @@ use holdfast_scheduler::{
     commands::limits::waiter_search::AdmissibleWaiters,
     effect::Effect,
     entry::{BecomeLeader, Body, ClientCommand, Command, Entry, LeaderCommand},
-    ids::{Epoch, Fence, LimitName, LogIndex, Name, NodeId, RunId, SessionId},
+    ids::{Epoch, FeatureLevel, Fence, LimitName, LogIndex, Name, NodeId, RunId, SessionId},
     large_payload,
     leader::{CommandOutcome, Input, LeaderCore, LeaseTimes, Output},
     levels,
@@ -47,6 +47,7 @@ pub(super) struct State {
     pub(super) rows: MemRows,
     pub(super) indexes: MemoryIndexes,
     pub(super) leader: LeaderCore,
+    level: FeatureLevel,
     /// The index of the last log entry.
     index: u64,
     /// The clock of the cluster. It moves only by jumps, see `time`.
@@ -68,6 +69,8 @@ pub(super) struct State {
     pub(super) silent: BTreeMap<SessionId, Timestamp>,
     /// The workers that the test has started, by the id of their process.
     pub(super) processes: BTreeMap<String, ProcessState>,
+    /// The workers in other processes that can crash, which for them means that their session ends.
+    pub(super) outside: BTreeSet<String>,
     /// Processes that were killed, each with the id of the one that replaces it.
     pub(super) killed: Vec<(String, String)>,
     pub(super) commits: Commits,
@@ -86,11 +89,12 @@ pub(super) enum ProcessState {
 }
 
 impl State {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(level: FeatureLevel) -> Self {
         let mut state = Self {
             rows: MemRows::default(),
             indexes: MemoryIndexes::default(),
             leader: LeaderCore::new(LEASE_TIMES),
+            level,
             index: 0,
             now: START,
             mono_ms: 0,
@@ -102,6 +106,7 @@ impl State {
             links: BTreeMap::new(),
             silent: BTreeMap::new(),
             processes: BTreeMap::new(),
+            outside: BTreeSet::new(),
             killed: Vec::new(),
             commits: Commits::default(),
             recording: Recording::default(),
@@ -111,7 +116,7 @@ impl State {
             node: NodeId(1),
             incarnation: Name::from_stored("test"),
             boot: Name::from_stored("test"),
-            levels: (levels::FIRST, levels::NEWEST),
+            levels: (levels::FIRST, level),
             anchor: START,
         }));
         state.lead(Input::BecameLeader(EPOCH));
@@ -127,7 +132,7 @@ impl State {
     fn apply(&mut self, body: Body) -> Applied {
         self.note_change();
         self.index += 1;
-        let level = levels::NEWEST;
+        let level = self.level;
         let (index, entry) = (LogIndex(self.index), Entry { level, body });
         self.meter.count_entry(&entry);
         apply(&mut self.rows, &mut self.indexes, index, &entry).expect(READABLE)

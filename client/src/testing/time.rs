@@ -42,7 +42,7 @@ impl State {
     }
 
     /// The leases of the workers that are alive.
-    fn leases(&self) -> impl Iterator<Item = (Fence, &Work)> {
+    pub(super) fn leases(&self) -> impl Iterator<Item = (Fence, &Work)> {
         let sessions = self.indexes.leases.iter();
         let alive = sessions.filter(|(session, _)| !self.silent.contains_key(session));
         let leases = alive.flat_map(|(_, leases)| leases);
@@ -72,7 +72,7 @@ impl State {
     }
 
     /// When a timer fires next, or the leases of a dead worker end.
-    fn next_event(&self) -> Option<Timestamp> {
+    pub(super) fn next_event(&self) -> Option<Timestamp> {
         // The leader keeps the times of withdrawn timers until they pass. The index has only those that fire.
         let of_runs = self.indexes.deadlines.times().find(|at| *at > self.now);
         let due = of_runs

@@ -452,6 +452,9 @@ impl State {
 
     /// Ends a worker process as if it had crashed. Another one takes its place.
     pub(super) fn kill(&mut self, process: &str) {
+        if self.outside.contains(process) {
+            return self.end_session_of(process);
+        }
         match self.processes.get_mut(process) {
             Some(state) if !matches!(state, ProcessState::Killed) => *state = ProcessState::Killed,
             _ => return,
