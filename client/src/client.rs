@@ -29,7 +29,7 @@ pub use history::RunHistory;
 pub use reader::{Reader, StreamBatch};
 pub use request::{OutgoingRequest, SentRequest};
 pub use request_error::RequestError;
-pub use run::{RestartFrom, Run};
+pub use run::{Choice, RestartFrom, Run};
 pub use runs::{ListedError, RunSummary, Runs};
 pub use settle::Settle;
 pub use signal::Outgoing;

@@ -248,9 +248,19 @@ impl Payloads {
         }
     }
 
+    pub(crate) fn decode_leftovers(&self, leftovers: &mut [v1::Leftover]) {
+        for leftover in leftovers {
+            self.decode(&mut leftover.input);
+        }
+    }
+
     pub(crate) fn decode_run(&self, run: &mut v1::RunDescription) {
         self.decode(&mut run.input);
         self.decode(&mut run.output);
+        self.decode_leftovers(&mut run.leftovers);
+        if let Some(call) = &mut run.unmatched {
+            self.decode(&mut call.input);
+        }
         let of_steps = run.open.iter_mut().map(|step| &mut step.saved);
         let of_undos = run.undos.iter_mut().map(|undo| &mut undo.saved);
         of_steps

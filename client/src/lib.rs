@@ -127,9 +127,9 @@ pub use holdfast_proto::v1 as wire;
 pub use attribute::Attribute;
 pub use batch::{Batch, Each};
 pub use client::{
-    Client, ClientBuilder, DeadLetter, Ended, EntityHandle, ListedError, Outgoing, OutgoingRequest,
-    Reader, RequestError, RestartFrom, Run, RunHistory, RunSummary, Runs, SentRequest, Settle,
-    Start, StartOverlap, StoredState, StreamBatch, Watch,
+    Choice, Client, ClientBuilder, DeadLetter, Ended, EntityHandle, ListedError, Outgoing,
+    OutgoingRequest, Reader, RequestError, RestartFrom, Run, RunHistory, RunSummary, Runs,
+    SentRequest, Settle, Start, StartOverlap, StoredState, StreamBatch, Watch,
 };
 pub use codec::Codec;
 pub use cx::{

@@ -10,7 +10,7 @@ use holdfast_scheduler::{
 };
 
 message! {
-    Sender { 1 => run, 2 => call }
+    Sender { 1 => run, 2 => call, 3 => this_try }
     ChangeDeadLetters { 1 => run, 2 => action, 3 => ids, 4 => reason }
     DeadLetter {
         1 => id,
@@ -28,6 +28,7 @@ message! {
         13 => expires,
         14 => refused_by,
         15 => lasting_steps,
+        16 => outgoing,
     }
     LetterSender { 1 => letters, 2 => last_handled }
     Retries { 1 => refused_by, 2 => first, 3 => next }
@@ -54,5 +55,5 @@ numbered! {
     SenderCall { 1 => Request, 2 => Send, 3 => Start }
     RequestSource { 0 => Client, 1 => Run, 2 => DeadLetter }
     LetterAction { 1 => Retry, 2 => Discard }
-    LetterClass { 1 => ClientMistake, 2 => SendMistake, 3 => SendDecision }
+    LetterClass { 1 => ClientMistake, 2 => SendMistake, 3 => SendDecision, 4 => ClientDecision }
 }

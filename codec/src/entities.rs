@@ -18,8 +18,8 @@ message! {
     Commit { 1 => requests, _ => state, 5 => layout }
     HandledRequest { 1 => id, _ => reply, 4 => name, 5 => input, 6 => arrived, 7 => sends, 8 => traceback }
     RepairEntity { 1 => run, _ => repair, 4 => reason, 5 => request }
-    RequestSpec { 1 => run, 2 => workflow, 3 => name, 4 => send_after, 5 => permitted, 6 => only_starts }
-    SettleOutgoing { 1 => sender, _ => reply, 4 => key, 5 => is_dead_letter }
+    RequestSpec { 1 => run, 2 => workflow, 3 => name, 4 => send_after, 5 => permitted, 6 => only_starts, 7 => this_try }
+    SettleOutgoing { 1 => sender, _ => reply, 4 => key, 5 => is_dead_letter, 6 => origin }
     OutgoingKey { 1 => due, (2, 3) => ticket }
     Entity {
         1 => state,

@@ -112,6 +112,7 @@ keys! {
     176 => LossExpiry(at, run),
     177 => Delayed(run, key),
     178 => UnindexedFrom,
+    190 => Leftover(run, request, name, number),
 }
 
 pub fn encode(key: &Key) -> Bytes {

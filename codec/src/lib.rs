@@ -14,6 +14,7 @@ pub mod log;
 mod reader;
 pub mod rows;
 mod schedules;
+mod second_tries;
 mod triggers;
 mod values;
 pub mod wire;

@@ -12,6 +12,7 @@ use std::{
 };
 
 use crate::{
+    commands::second_tries,
     commands::{requests::open_requests, starts::open_input, waits::signal},
     effect::Effect,
     entry::{Requester, Work},
@@ -333,6 +334,9 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
         open_input::close(self, &mut run)?;
         signal::delete_unread(self, &mut run)?;
         open_requests::settle_at_end(self, &mut run, end.status())?;
+        if matches!(end, End::Completed(_)) {
+            second_tries::finish_run(self, &mut run)?;
+        }
         self.delete(Key::Run(run.id.clone()));
         serial_queue::begin_next(self, &run)?;
         self.count_end(&run.workflow, &end)?;
@@ -369,6 +373,7 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
             kept: run.inherited.kept.clone(),
             unanswered: run.inherited.unanswered.clone(),
             protocol: run.journal.protocol,
+            keyed_steps: run.tries.keyed_steps.clone(),
             fold: keeps_fold.then(|| LastFold {
                 journal: run.journal.folded.clone(),
                 has_undoable_children: run.children.has_undoable,
@@ -408,6 +413,7 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
             kept_for_parent,
             forgotten: false,
             entity_state: run.entity.map(|entity| entity.state),
+            key_owner: run.tries.key_owner.clone(),
         };
         self.put(Key::Finished(run.id), Row::Finished(Arc::new(finished)));
     }

@@ -195,3 +195,10 @@ pub const LOSSES_PER_RUN_MAX: usize = 32;
 pub const LOSS_REPORTED_FOR: Millis = Millis::from_secs(7 * 86_400);
 /// The layout of a state is in the row of its entity.
 pub const LAYOUT_BYTES_MAX: usize = 4 * 1024;
+
+/// What one try leaves to the next. One command writes all of it.
+pub const LEFTOVERS_MAX: usize = 10_000;
+/// Their inputs and outputs. Beyond this, only their keys are kept.
+pub const LEFTOVER_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// A leftover keeps its input only to show it to people.
+pub const LEFTOVER_INPUT_BYTES_MAX: usize = 4 * 1024;

@@ -625,6 +625,7 @@ mod tests {
             run: run.clone(),
             reason: "lunch".to_owned(),
             request: key(),
+            choice: None,
         });
         let expected = "pause|order-1|lunch".to_owned();
         assert_eq!(stored(&pause), (expected, 17_817_354_696_257_337_403));

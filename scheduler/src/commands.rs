@@ -15,6 +15,7 @@ pub mod limits;
 pub mod requests;
 pub mod restarts;
 pub mod runs;
+pub mod second_tries;
 pub mod starts;
 pub mod steps;
 pub mod waits;

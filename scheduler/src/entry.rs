@@ -373,6 +373,8 @@ pub struct SendRequest {
 pub struct WithdrawRequest {
     pub run: RunId,
     pub id: RequestId,
+    /// As in `RequestTry`.
+    pub try_number: u32,
 }
 
 /// Answers the wait that has this token.
@@ -404,6 +406,16 @@ pub struct ChangeRun {
     pub run: RunId,
     pub reason: String,
     pub request: RequestId,
+    /// Only for `RunAction::Resume`.
+    pub choice: Option<Choice>,
+}
+
+/// What a person says about the call for which a second try is paused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Choice {
+    /// It repeats the leftover with this number.
+    SameAs(u32),
+    New,
 }
 
 /// Retries steps now, even those that had given up.

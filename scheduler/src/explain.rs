@@ -6,6 +6,7 @@ mod losses;
 mod pause;
 mod requests;
 mod room;
+mod second_tries;
 mod sent;
 mod signals;
 mod starts;
@@ -109,6 +110,7 @@ pub fn run_for<R: ReadRows + ?Sized>(
         AnyRun::Final(run) => (&run.id, Vec::new()),
         AnyRun::Live(run) => {
             let mut evidence = evidence(run, now);
+            evidence.extend(second_tries::evidence(rows, run)?);
             evidence.extend(signals::ignored(run));
             evidence.extend(signals::unread(rows, run)?);
             evidence.extend(requests::open(run));

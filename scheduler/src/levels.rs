@@ -325,3 +325,16 @@ pub const DISPLAY_NAMES: FeatureLevel = RELEASE_0_5_0;
 pub const LAST_VERSION_INDEXED: FeatureLevel = RELEASE_0_5_0;
 /// The output of a late report is stored before its run resumes.
 pub const LATE_OUTPUT_BEFORE_RESUME: FeatureLevel = RELEASE_0_5_0;
+
+// The rules of release 0.6.0.
+
+/// Retries of dead letters, restarts and retries of children inherit the leftovers of earlier tries.
+pub const SECOND_TRIES: FeatureLevel = RELEASE_0_6_0;
+/// A mistake stays one if it passes through a request or a child (`FailureOrigin`).
+pub const MISTAKES_PASS: FeatureLevel = RELEASE_0_6_0;
+/// A step with an undo that may have happened is reported if the function goes on after its failure.
+pub const CAUGHT_FAILURES_REPORTED: FeatureLevel = RELEASE_0_6_0;
+/// An entity keeps what it has sent as a dead letter if no other run takes it.
+pub const REFUSED_SENDS_KEPT: FeatureLevel = RELEASE_0_6_0;
+/// The dead letter of a client stays one if its retry is refused by a decision.
+pub const REFUSED_RETRIES_KEPT: FeatureLevel = RELEASE_0_6_0;

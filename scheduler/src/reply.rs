@@ -13,7 +13,7 @@ use crate::{
     },
     shell,
     time::{Millis, Timestamp, format_span},
-    values::{cluster_call::CallTarget, limit::LimitSpec, run::KeySource},
+    values::{cluster_call::CallTarget, limit::LimitSpec, outgoing::FailureOrigin, run::KeySource},
 };
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -213,11 +213,36 @@ pub enum Outcome {
         code: String,
         message: String,
         attempts: u32,
+        origin: FailureOrigin,
     },
     Fired,
     TimedOut,
     /// The run was cancelled before the operation ended.
     Cancelled(String),
+}
+
+impl Outcome {
+    pub fn failed(code: &str, message: impl Into<String>, attempts: u32) -> Self {
+        Self::Failed {
+            code: code.to_owned(),
+            message: message.into(),
+            attempts,
+            origin: FailureOrigin::Decision,
+        }
+    }
+
+    pub fn is_done(&self) -> bool {
+        matches!(self, Self::Done(_))
+    }
+
+    /// Says where a failure comes from. Any other outcome stays as it is.
+    #[must_use]
+    pub fn with_origin(mut self, new: FailureOrigin) -> Self {
+        if let Self::Failed { origin, .. } = &mut self {
+            *origin = new;
+        }
+        self
+    }
 }
 
 /// Why a command was refused. Callers react differently to each variant.

@@ -23,6 +23,7 @@ use crate::{
         cluster_call::{ClusterCall, ClusterPart, Day},
         ended_runs::EndedRuns,
         failed_attempt::FailedAttempt,
+        leftover::Leftover,
         limit::Limit,
         request::{RequestInput, RequestNumbers, RequestRecord, SettledRequest},
         run::{
@@ -175,6 +176,8 @@ pub enum Key {
     Delayed(RunId, OutgoingKey),
     /// From here on, the requests of release 0.4.0 are missing in that index.
     UnindexedFrom,
+    /// What earlier tries of a run or of one of its requests have left, by name and in order. The request is empty for a run.
+    Leftover(RunId, RequestId, Name, u32),
 }
 
 /// For errors, which get into logs: without the value of an attribute.
@@ -317,6 +320,7 @@ pub enum Row {
     Losses(Arc<Losses>),
     LossCounts(Arc<LossCounts>),
     UnindexedFrom(OutgoingKey),
+    Leftover(Arc<Leftover>),
 }
 
 /// This replica cannot continue: it cannot decode a row, or does not know a command or a level.
@@ -444,6 +448,7 @@ impl KeyRange {
             (Key::LossExpiry(a, x), Key::LossExpiry(b, y)) => (a == b, x == y),
             (Key::Delayed(a, x), Key::Delayed(b, y)) => (a == b, x == y),
             (Key::UnindexedFrom, Key::UnindexedFrom) => (true, true),
+            (Key::Leftover(a, x, ..), Key::Leftover(b, y, ..)) => (a == b, x == y),
             _ => return false, // of another kind
         };
         match self.depth {

@@ -80,6 +80,20 @@ impl AnyRun {
         }
     }
 
+    pub fn id(&self) -> &RunId {
+        match self {
+            Self::Live(run) => &run.id,
+            Self::Final(run) => &run.id,
+        }
+    }
+
+    pub fn is_entity(&self) -> bool {
+        match self {
+            Self::Live(run) => run.entity.is_some(),
+            Self::Final(run) => run.entity_state.is_some(),
+        }
+    }
+
     pub fn status(&self) -> Status {
         match self {
             Self::Live(run) => run.status(),

@@ -38,6 +38,10 @@ pub struct DeadLetter {
     pub automatic_retry: bool,
     /// What its handler has done, and no undo has taken back.
     pub lasting_steps: Vec<String>,
+    /// Up to 20 operations that a retry inherits. It repeats everything else.
+    pub leftovers: Vec<v1::Leftover>,
+    /// Set if the entity has not refused the request but sent it to this run, which has not taken it.
+    pub target: Option<String>,
 }
 
 fn read(letter: v1::DeadLetter) -> DeadLetter {
@@ -53,6 +57,8 @@ fn read(letter: v1::DeadLetter) -> DeadLetter {
         refused: from_unix_ms(letter.refused_unix_ms),
         automatic_retry: letter.automatic_retry,
         lasting_steps: letter.lasting_steps,
+        leftovers: letter.leftovers,
+        target: Some(letter.target_run_id).filter(|id| !id.is_empty()),
     }
 }
 
@@ -101,6 +107,9 @@ impl<O> Run<O> {
                 .await?;
             for mut letter in page.dead_letters {
                 self.caller.payloads().decode(&mut letter.input);
+                self.caller
+                    .payloads()
+                    .decode_leftovers(&mut letter.leftovers);
                 letters.push(letter);
             }
             if page.next_page_token.is_empty() {

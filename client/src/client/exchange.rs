@@ -187,6 +187,7 @@ impl Exchange {
             let request = v1::WithdrawRequest {
                 run_id: self.run.clone(),
                 request_id: self.id.clone(),
+                try_number: 0,
             };
             let send = |channel, request| async move {
                 RequestsClient::new(channel).withdraw(request).await

@@ -76,6 +76,15 @@ pub enum RestartFrom<'a> {
     Earlier,
 }
 
+/// What a person says about the call for which a second try is paused. See [`Run::resume_with`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Choice {
+    /// It is the effect of the leftover with this number, and gets its idempotency key or its result.
+    SameAs(u32),
+    /// It is another effect, and gets a new key.
+    New,
+}
+
 macro_rules! change {
     ($($(#[$doc:meta])* $name:ident($call:ident);)*) => { $(
         $(#[$doc])*
@@ -90,6 +99,7 @@ macro_rules! change {
                 run_id: self.id.clone(),
                 reason: reason.to_owned(),
                 request_id: self.request_id(),
+                ..Default::default()
             };
             let reply = $call(&self.caller, request).await?;
             Ok(Status::of(reply.status()))
@@ -158,6 +168,35 @@ impl<O> Run<O> {
     /// Returns the errors of [`Run::pause`].
     pub async fn resume(&self) -> Result<Status, ClientError> {
         self.resume_because("").await
+    }
+
+    /// Resumes a second try that is paused, because a call has the name of a leftover but another input.
+    /// [`describe`](Self::describe) has both inputs, in `unmatched` and `leftovers`.
+    ///
+    /// ```no_run
+    /// # use holdfast::{Choice, ClientError, Run};
+    /// # async fn demo(account: Run<()>) -> Result<(), ClientError> {
+    /// account.resume_with(Choice::SameAs(1), "only the timestamp differs").await?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// Returns `Refused` if the run is not paused for such a call, or if the call cannot repeat this leftover.
+    pub async fn resume_with(&self, choice: Choice, reason: &str) -> Result<Status, ClientError> {
+        use runs_service::{Reply, calls, runs};
+        calls! { resume(ChangeRequest) -> ChangeReply; }
+        let request = v1::ChangeRequest {
+            run_id: self.id.clone(),
+            reason: reason.to_owned(),
+            request_id: self.request_id(),
+            same_as: match choice {
+                Choice::SameAs(leftover) => leftover,
+                Choice::New => 0,
+            },
+            as_new: choice == Choice::New,
+        };
+        let reply = resume(&self.caller, request).await?;
+        Ok(Status::of(reply.status()))
     }
 
     /// Retries a step now instead of at its next scheduled attempt. Without a name, all steps that wait for a retry are

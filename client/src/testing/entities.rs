@@ -128,13 +128,14 @@ impl State {
                 let sent = self.send_due(&request);
                 let is_dead_letter = relay::is_dead_letter(&sent);
                 match self.after_send(&request, sent) {
-                    Next::Settle(reply) => {
+                    Next::Settle(reply, origin) => {
                         let sender = request.sender.clone();
                         let settle = ClientCommand::SettleOutgoing(SettleOutgoing {
                             sender,
                             key,
                             reply,
                             is_dead_letter,
+                            origin,
                         });
                         has_settled |= self.relay(settle) == Reply::Done;
                     }
@@ -184,6 +185,11 @@ impl State {
         }
         if let Ok(known) = self.request(run, id)
             && known.record.digest == send.digest
+            && known.record.try_number
+                == message
+                    .sender
+                    .as_ref()
+                    .map_or(0, |sender| sender.try_number)
             && known.record.outcome.is_none()
         {
             return Ok(run_requests::status(run, id, &known));

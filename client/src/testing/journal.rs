@@ -203,6 +203,7 @@ fn describe_outcome(outcome: &Outcome) -> String {
             code,
             message,
             attempts,
+            ..
         } => format!("failed [{code}] {message} (attempt {attempts})"),
         Outcome::Fired => "done".to_owned(),
         Outcome::TimedOut => "timed out".to_owned(),

@@ -113,9 +113,9 @@ message! {
     Warning { 1 => left_out, 2 => reason }
     Signal { 1 => run, 2 => name, 3 => id, 4 => payload }
     SendRequest { 1 => run, 2 => name, 3 => id, 4 => input, 5 => digest, 6 => start, 7 => sender, 8 => entity, 9 => parent }
-    WithdrawRequest { 1 => run, 2 => id }
+    WithdrawRequest { 1 => run, 2 => id, 3 => try_number }
     AnswerWait { 1 => run, 2 => token, 3 => by, 4 => payload, _ => kind }
-    ChangeRun { 1 => run, 2 => reason, 3 => request }
+    ChangeRun { 1 => run, 2 => reason, 3 => request, _ => choice }
     RetryNow { 1 => run, 2 => step, 3 => request }
     CompleteStep {
         1 => run,
@@ -206,7 +206,7 @@ message! {
         7 => timeout,
     }
     ChildRefusal { 1 => code, 2 => message }
-    MapSpec { 1 => step, 2 => items, 3 => in_flight_max, 4 => settle, 5 => enough, 6 => tolerated }
+    MapSpec { 1 => step, 2 => items, 3 => in_flight_max, 4 => settle, 5 => enough, 6 => tolerated, 190 => inherited_keys }
     Fallible { 1 => heartbeat }
     StepSpec {
         1 => step,
@@ -223,6 +223,7 @@ message! {
         100 => key_name,
         101 => request,
         110 => movable,
+        190 => inherited_key,
     }
     RetryPolicy {
         1 => initial,

@@ -22,7 +22,7 @@ use holdfast_scheduler::{
             LastFold, LostEntries, Mode, NumberedCall, NumberedSignal, OpenKind, OpenOperation,
             OpenOperations, PartitionRow, Question, Ramp, RecentFields, RestartData, ResumeState,
             Run, Session, SignalCountsFields, SignalNumbers, StepFailuresFields, TimeLimitFields,
-            UnansweredStep, VersionRow, WorkerFailuresFields, Workflow,
+            TriesFields, UnansweredStep, VersionRow, WorkerFailuresFields, Workflow,
         },
         run_order::SerialPlace,
         step::{
@@ -95,6 +95,11 @@ message_with_parts! {
         141 => stop_due,
         150 => merged_starts,
         151 => open_input,
+        190 => is_second,
+        191 => unmatched,
+        192 => keyed_steps,
+        193 => key_owner,
+        194 => passed_mistake,
     }
     own {
         id, generation, workflow, version, queue, digest, started, mode, open, undos, attributes,
@@ -117,6 +122,7 @@ message_with_parts! {
         recent: RecentFields { changes: requests, answers, reports },
         signals: SignalCountsFields { buffered, buffered_bytes, lasting: lasting_signals },
         inherited: InheritedFields { kept, unanswered },
+        tries: TriesFields { is_second, unmatched, keyed_steps, key_owner, passed_mistake },
         children: ChildrenFields {
             open: open_children,
             to_end: children_to_end,
@@ -157,13 +163,14 @@ message! {
         140 => entity_state,
         150 => merged_starts,
         170 => kept_longer,
+        190 => key_owner,
     }
     EarlierGeneration { 1 => run, 2 => payloads }
-    RestartData { 1 => undos, 2 => kept, 3 => protocol, 4 => unanswered, 120 => fold }
+    RestartData { 1 => undos, 2 => kept, 3 => protocol, 4 => unanswered, 120 => fold, 190 => keyed_steps }
     LastFold { 1 => journal, 2 => has_undoable_children }
     FailedStep { 1 => step, 2 => code, 3 => since }
     KeptOperations { 1 => below, 2 => generation }
-    KeySource { 1 => generation, 2 => operation, 3 => named }
+    KeySource { 1 => generation, 2 => operation, 3 => named, 4 => owner }
     ParentRun {
         1 => run,
         2 => generation,
@@ -257,6 +264,7 @@ message! {
         101 => turns,
         102 => called,
         103 => missed_calls,
+        190 => inherited_key,
     }
     Arrival { 1 => since, (2, 3) => ticket }
     PendingUndo {
@@ -272,6 +280,8 @@ message! {
         60 => requested,
         100 => key,
         101 => is_request,
+        190 => inherited_key,
+        191 => is_unclear,
     }
     Attempts {
         _ => state,
@@ -340,7 +350,7 @@ message! {
 one_of! {
     Outcome {
         2 => Done(output),
-        3 => Failed { 1 => code, 2 => message, 3 => attempts },
+        3 => Failed { 1 => code, 2 => message, 3 => attempts, 4 => origin },
         4 => Fired {},
         5 => TimedOut {},
         6 => Cancelled(reason),

@@ -89,6 +89,7 @@ fn write_row(out: &mut Writer, row: &Row) {
         Row::Losses(losses) => losses.write_fields(out),
         Row::LossCounts(counts) => counts.write_fields(out),
         Row::UnindexedFrom(key) => key.write_fields(out),
+        Row::Leftover(leftover) => leftover.write_fields(out),
     }
 }
 
@@ -181,6 +182,7 @@ pub fn decode(key: &Key, bytes: &Bytes) -> Result<Row, DecodeError> {
         Key::Losses(_) => Row::Losses(Message::read_fields(reader)?),
         Key::LossCounts(_) => Row::LossCounts(Message::read_fields(reader)?),
         Key::UnindexedFrom => Row::UnindexedFrom(Message::read_fields(reader)?),
+        Key::Leftover(..) => Row::Leftover(Message::read_fields(reader)?),
     })
 }
 

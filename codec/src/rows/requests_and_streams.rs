@@ -14,7 +14,7 @@ use crate::{
 };
 
 message! {
-    OpenRequest { 1 => number, 2 => name, 3 => received_by, 100 => postponed_until, 101 => source, 102 => is_overtaken, 103 => parent }
+    OpenRequest { 1 => number, 2 => name, 3 => received_by, 100 => postponed_until, 101 => source, 102 => is_overtaken, 103 => parent, 190 => which_try }
     RequestRecord {
         1 => name,
         2 => digest,
@@ -24,6 +24,9 @@ message! {
         6 => number,
         _ => outcome,
         13 => is_dead_letter,
+        14 => try_number,
+        15 => is_mistake,
+        16 => has_leftovers,
     }
     RequestInput { 1 => id, 2 => input, 100 => arrived, 101 => sender }
     RequestNumbers { 1 => oldest, 2 => next, 100 => remembered_for }

@@ -4,12 +4,12 @@ use holdfast_proto::v1;
 use holdfast_scheduler::{
     bounds,
     entry::{ChangeDeadLetters, LetterAction},
-    values::{dead_letter::LetterClass, step::truncated},
+    values::step::truncated,
     views::{LetterFilter, LetterView, Reader},
 };
 
 use super::{
-    name,
+    leftovers, name,
     requests::{Checked, invalid, request_id},
     run_id,
 };
@@ -46,9 +46,15 @@ pub fn describe(view: &LetterView, request: &v1::ListDeadLettersRequest) -> v1::
         cause: letter.cause().to_string(),
         arrived_unix_ms: letter.arrived.0,
         refused_unix_ms: letter.refused.0,
-        mistake: letter.class != LetterClass::SendDecision,
+        mistake: letter.class.is_mistake(),
         automatic_retry: view.is_automatic,
         lasting_steps: letter.lasting_steps.clone(),
+        leftovers: leftovers::describe(&view.leftovers, request.payloads),
+        target_run_id: letter
+            .outgoing
+            .as_ref()
+            .map(|sent| sent.spec.run.to_string())
+            .unwrap_or_default(),
         ..v1::DeadLetter::default()
     };
     if request.payloads {

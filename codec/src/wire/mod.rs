@@ -9,6 +9,7 @@ pub mod describe;
 pub mod entities;
 pub mod history;
 pub mod large;
+pub mod leftovers;
 pub mod lists;
 pub mod offers;
 pub mod payloads;
@@ -124,13 +125,15 @@ pub enum KeyPurpose {
 pub fn idempotency_key(
     namespace: &str,
     run: &RunId,
-    KeySource {
+    source: &KeySource,
+    purpose: KeyPurpose,
+) -> String {
+    let KeySource {
         generation,
         operation,
         named,
-    }: KeySource,
-    purpose: KeyPurpose,
-) -> String {
+        owner,
+    } = source;
     let suffix = match purpose {
         KeyPurpose::Step => "",
         KeyPurpose::Probe => ":probe",
@@ -140,7 +143,7 @@ pub fn idempotency_key(
         let round = named.round.to_be_bytes();
         let parts = [
             namespace.as_bytes(),
-            run.as_str().as_bytes(),
+            owner.as_ref().unwrap_or(run).as_str().as_bytes(),
             &named.name.0,
             &round,
         ];
@@ -194,10 +197,11 @@ mod tests {
             idempotency_key(
                 "ns",
                 &run,
-                KeySource {
+                &KeySource {
                     generation,
                     operation,
                     named: None,
+                    owner: None,
                 },
                 purpose,
             )
@@ -214,8 +218,9 @@ mod tests {
                 generation: Generation(1),
                 operation: OperationNo(3),
                 named: None,
+                owner: None,
             };
-            idempotency_key("ns", &RunId::new(id).unwrap(), source, KeyPurpose::Step)
+            idempotency_key("ns", &RunId::new(id).unwrap(), &source, KeyPurpose::Step)
         };
         assert_eq!(key("a%20b"), "ns:a%20b:1:3");
         assert_eq!(key("a b"), "ns:a%20b:u1:3");

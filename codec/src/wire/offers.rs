@@ -523,7 +523,7 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
         fence: Fence,
     ) -> Result<v1::Execute, Fault> {
         let source = run.key_source(operation);
-        let key = |of| wire::idempotency_key(self.namespace, &run.id, source, of);
+        let key = |of| wire::idempotency_key(self.namespace, &run.id, &source, of);
         let (purpose, key_of, key_asked) = match step.phase {
             Phase::Body => (v1::Purpose::Step, KeyPurpose::Step, String::new()),
             Phase::Probe => (v1::Purpose::Probe, KeyPurpose::Probe, key(KeyPurpose::Step)),
@@ -563,7 +563,7 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
         fence: Fence,
     ) -> Result<v1::Execute, Fault> {
         let source = run.key_source(undo.operation);
-        let key = |of| wire::idempotency_key(self.namespace, &run.id, source, of);
+        let key = |of| wire::idempotency_key(self.namespace, &run.id, &source, of);
         let output = match undo.output_seq {
             Some(seq) => self.step_output(run, seq, undo.operation)?,
             None => None,

@@ -14,7 +14,7 @@ use holdfast_scheduler::{
     bounds::RUN_ID_BYTES_MAX,
     entry::RequestReply,
     time::Timestamp,
-    values::outgoing::{OutgoingRequest, RUN_ENDED, TIMED_OUT, UNANSWERED},
+    values::outgoing::{FailureOrigin, OutgoingRequest, RUN_ENDED, TIMED_OUT, UNANSWERED},
 };
 
 use super::{KeyPurpose, hex_digest, idempotency_key};
@@ -30,7 +30,7 @@ pub type Answer = Result<v1::RequestStatus, CallFailed>;
 #[derive(Debug, PartialEq, Eq)]
 pub enum Next {
     /// The sender gets this outcome.
-    Settle(RequestReply),
+    Settle(RequestReply, FailureOrigin),
     /// The request has to be withdrawn.
     Withdraw(Withdrawal),
     /// The request is stored, and has no outcome yet.
@@ -68,6 +68,9 @@ pub fn message(namespace: &str, request: &OutgoingRequest) -> v1::SendRequest {
             run_id: request.sender.to_string(),
             waits: spec.send_after.is_none(),
             only_starts: spec.only_starts,
+            try_number: spec.this_try.number,
+            in_restart: !spec.this_try.second_try.asks(),
+            was_received: spec.this_try.was_received,
         }),
         start: spec.workflow.as_ref().map(|workflow| v1::StartRequest {
             workflow: workflow.to_string(),
@@ -96,11 +99,12 @@ pub fn withdrawal(sent: &v1::SendRequest) -> v1::WithdrawRequest {
     v1::WithdrawRequest {
         run_id: sent.run_id.clone(),
         request_id: sent.request_id.clone(),
+        try_number: sent.sender.as_ref().map_or(0, |sender| sender.try_number),
     }
 }
 
 fn id_of(namespace: &str, request: &OutgoingRequest) -> String {
-    let key = |purpose| idempotency_key(namespace, &request.sender, request.source, purpose);
+    let key = |purpose| idempotency_key(namespace, &request.sender, &request.source, purpose);
     let id = match request.undo_attempt {
         None => key(KeyPurpose::Step),
         Some(1) => key(KeyPurpose::Undo),
@@ -143,9 +147,10 @@ pub fn after_send(request: &OutgoingRequest, answer: Answer, now: Timestamp) -> 
     };
     match failed.code {
         // A withdrawal would concern the request or the run of another sender.
-        Some(codes::KEY_REUSED | codes::ID_CONFLICT | codes::OUTSIDE_LIMITS) => {
-            Next::Settle(refusal("REFUSED", failed.message))
-        }
+        Some(codes::KEY_REUSED | codes::ID_CONFLICT | codes::OUTSIDE_LIMITS) => Next::Settle(
+            refusal("REFUSED", failed.message),
+            FailureOrigin::NotReceived,
+        ),
         Some(codes::INVALID_INPUT | codes::TOO_LARGE) => {
             withdraw(refusal("REFUSED", failed.message))
         }
@@ -171,18 +176,25 @@ pub fn after_withdrawal(answer: Answer, withdrawal: Withdrawal) -> Next {
         Err(Some(codes::NOT_FOUND | codes::RUN_ENDED | codes::RUN_FORGOTTEN))
             if !withdrawal.may_start_run =>
         {
-            Next::Settle(withdrawal.refusal)
+            Next::Settle(withdrawal.refusal, FailureOrigin::NotReceived)
         }
         Err(_) => Next::Repeat,
     }
 }
 
 fn after_status(status: v1::RequestStatus, if_withdrawn: RequestReply) -> Next {
-    Next::Settle(match status.state() {
+    let origin = if status.mistake {
+        FailureOrigin::Mistake
+    } else {
+        FailureOrigin::Decision
+    };
+    let reply = match status.state() {
         RequestState::Unspecified | RequestState::Queued | RequestState::Received => {
             return Next::Wait;
         }
-        RequestState::Withdrawn | RequestState::NotReceived => if_withdrawn,
+        RequestState::Withdrawn | RequestState::NotReceived => {
+            return Next::Settle(if_withdrawn, FailureOrigin::NotReceived);
+        }
         RequestState::Replied => RequestReply::Value(status.reply),
         RequestState::Refused => {
             let v1::Failure { code, message } = status.refusal.unwrap_or_default();
@@ -197,7 +209,8 @@ fn after_status(status: v1::RequestStatus, if_withdrawn: RequestReply) -> Next {
                 ),
             )
         }
-    })
+    };
+    Next::Settle(reply, origin)
 }
 
 fn refusal(code: &str, message: String) -> RequestReply {
@@ -210,7 +223,7 @@ mod tests {
     use holdfast_scheduler::{
         entry::RequestSpec,
         ids::{Generation, Name, OperationNo, RunId},
-        values::run::KeySource,
+        values::{outgoing::RequestTry, run::KeySource},
     };
 
     use super::*;
@@ -224,6 +237,7 @@ mod tests {
             send_after: None,
             permitted: Vec::new(),
             only_starts: false,
+            this_try: RequestTry::default(),
         };
         let request = OutgoingRequest {
             sender: RunId::from_stored("ada"),
@@ -252,7 +266,7 @@ mod tests {
         // No call can start a workflow that is not registered.
         assert!(matches!(
             after_call_with(Some(codes::NOT_FOUND)),
-            Next::Settle(_)
+            Next::Settle(..)
         ));
     }
 }

@@ -55,13 +55,13 @@ pub fn grant_to_wire(
     grant: &StepGrant,
 ) -> v1::Grant {
     let operation = grant.operation;
-    let source = grant.key_source;
+    let source = grant.key_source.clone();
     let source = source.unwrap_or(KeySource::numbered(generation, operation));
     v1::Grant {
         entry: operation.0,
         fence: grant.fence.number(),
         attempt: grant.attempt,
-        idempotency_key: idempotency_key(namespace, run, source, KeyPurpose::Step),
+        idempotency_key: idempotency_key(namespace, run, &source, KeyPurpose::Step),
         timeout_ms: grant.timeout.map_or(0, |timeout| timeout.0),
         progress: grant.progress.clone().unwrap_or_default(),
         saved: grant.saved.clone().unwrap_or_default(),
@@ -80,17 +80,20 @@ pub(super) fn advance_outcome_to_wire(outcome: &AdvanceOutcome) -> v1::AdvanceOu
 }
 
 /// The caller adds the position.
+pub(super) fn effect_state_to_wire(state: EffectState) -> v1::EffectState {
+    match state {
+        EffectState::Done => v1::EffectState::Done,
+        EffectState::Unclear => v1::EffectState::Unclear,
+        EffectState::Failed => v1::EffectState::Failed,
+        EffectState::Undone => v1::EffectState::Undone,
+    }
+}
+
 pub fn restart_preview_to_wire(preview: RestartPreview) -> v1::RestartPreview {
     let repeated = preview.repeated.into_iter();
     let repeated = repeated.map(|effect| v1::RepeatedEffect {
         name: effect.name.to_string(),
-        state: match effect.state {
-            EffectState::Done => v1::EffectState::Done,
-            EffectState::Unclear => v1::EffectState::Unclear,
-            EffectState::Failed => v1::EffectState::Failed,
-            EffectState::Undone => v1::EffectState::Undone,
-        }
-        .into(),
+        state: effect_state_to_wire(effect.state).into(),
         entry: effect.first.0,
         count: effect.count,
         child_run: effect.child.map_or_else(String::new, |run| run.to_string()),
@@ -102,6 +105,7 @@ pub fn restart_preview_to_wire(preview: RestartPreview) -> v1::RestartPreview {
         open_child_runs: open.map(ToString::to_string).collect(),
         position: None,
         repeated: repeated.collect(),
+        leftovers: super::leftovers::describe(&preview.leftovers, false),
         incomplete: preview.is_incomplete,
         earlier_version: preview.earlier_version.0,
         version: preview.version.0,
@@ -197,6 +201,7 @@ fn outcome_to_wire((operation, outcome): &(OperationNo, Outcome), payloads: bool
             code,
             message,
             attempts,
+            ..
         } => Kind::Failed(v1::StepFailed {
             code: code.clone(),
             message: message.clone(),
@@ -411,6 +416,7 @@ pub fn status_to_wire(status: Status) -> v1::RunStatus {
 
 #[cfg(test)]
 mod tests {
+    use holdfast_scheduler::values::outgoing::FailureOrigin;
     use holdfast_scheduler::{ids::Seq, time::Timestamp};
 
     use super::*;
@@ -421,6 +427,7 @@ mod tests {
             code: "NO".to_owned(),
             message: "too dark".to_owned(),
             attempts: 1,
+            origin: FailureOrigin::Decision,
         };
         let done = |item| (OperationNo(item), Outcome::Done(Bytes::from_static(b"1")));
         let row = JournalRow {

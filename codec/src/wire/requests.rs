@@ -17,7 +17,7 @@ use holdfast_scheduler::{
     bounds,
     entry::EntitySpec,
     entry::{
-        Advance, AnswerKind, AnswerWait, Attach, ChangeRun, CompleteStep, Deploy, IfEnded,
+        Advance, AnswerKind, AnswerWait, Attach, ChangeRun, Choice, CompleteStep, Deploy, IfEnded,
         LimitSpec, Operation, Progress, RampVersion, RestartPoint, RestartRun, RetireVersion,
         RetryNow, ReturnLeases, SaveValue, SetLimit, Signal, Start, StatedOutcome, StepSelector,
         Warning, WorkflowFailure,
@@ -227,7 +227,19 @@ pub fn answer_wait(run: RunId, token: Token, request: v1::ResolveRequest) -> Che
 
 pub fn change(request: v1::ChangeRequest) -> Checked<ChangeRun> {
     check_size("reason", request.reason.len(), bounds::ERROR_TEXT_BYTES_MAX)?;
+    let choice = match (request.same_as, request.as_new) {
+        (0, false) => None,
+        (0, true) => Some(Choice::New),
+        (leftover, false) => Some(Choice::SameAs(leftover)),
+        (_, true) => {
+            return Err(invalid(
+                "as_new",
+                "a call is either new or the same as a leftover",
+            ));
+        }
+    };
     Ok(ChangeRun {
+        choice,
         run: run_id(&request.run_id)?,
         reason: request.reason,
         request: request_id(&request.request_id)?,

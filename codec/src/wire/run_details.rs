@@ -2,13 +2,13 @@
 
 use holdfast_proto::v1;
 use holdfast_scheduler::{
-    commands::entities::lasting::HandlerPast,
+    commands::{entities::lasting::HandlerPast, second_tries},
     ids::RunId,
     rows::{Fault, ReadRows, TypedRows},
     views::{self, AnyRun, Reader},
 };
 
-use super::lists::run_error;
+use super::{leftovers, lists::run_error};
 
 const DELAYED_MAX: usize = 20;
 
@@ -30,6 +30,10 @@ pub fn add<R: ReadRows + ?Sized>(
         && run.request_in_progress().is_some()
     {
         entity.lasting_steps = HandlerPast::read(rows, run)?.lasting_steps();
+    }
+    if let AnyRun::Live(run) = run {
+        description.leftovers = leftovers::describe(&second_tries::shown_of(rows, run)?, true);
+        description.unmatched = run.tries.unmatched.as_deref().map(leftovers::unmatched);
     }
     add_delayed(rows, id, description)
 }

@@ -9,6 +9,8 @@ use holdfast_scheduler::{
     rows::{Fault, ReadRows, TypedRows},
     values::{
         dead_letter::is_mistake,
+        leftover::SecondTry,
+        outgoing::RequestTry,
         request::{RequestOutcome, Sender, SenderCall},
         run::Run,
     },
@@ -52,6 +54,15 @@ fn sender(sender: &v1::RequestSender) -> Checked<Sender> {
     Ok(Sender {
         run: run_id(&sender.run_id)?,
         call,
+        this_try: RequestTry {
+            number: sender.try_number,
+            second_try: if sender.in_restart {
+                SecondTry::BelowRestart
+            } else {
+                SecondTry::Retry
+            },
+            was_received: sender.was_received,
+        },
     })
 }
 
@@ -77,7 +88,12 @@ fn start_of(request: &v1::SendRequest, given: &v1::StartRequest) -> Checked<Box<
 
 pub fn withdraw(request: &v1::WithdrawRequest) -> Checked<WithdrawRequest> {
     let (run, id) = identity(&request.run_id, &request.request_id)?;
-    Ok(WithdrawRequest { run, id })
+    let try_number = request.try_number;
+    Ok(WithdrawRequest {
+        run,
+        id,
+        try_number,
+    })
 }
 
 /// The run and the ID of a request.
@@ -111,6 +127,7 @@ pub fn status(run: &RunId, id: &RequestId, request: &RequestView) -> v1::Request
         Some(RequestOutcome::Refused { code, message }) => {
             let (code, mut message) = (code.clone(), message.clone());
             status.dead_letter = record.is_dead_letter;
+            status.mistake = record.is_mistake;
             if record.is_dead_letter && is_mistake(code.as_str()) {
                 message.push_str("; the request is kept as a dead letter");
             }

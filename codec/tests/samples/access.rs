@@ -61,6 +61,7 @@ pub fn commands() -> Vec<Command> {
         run: run(),
         reason: "a duplicate".into(),
         request: request(),
+        choice: None,
     });
     let bare = NewKey {
         workflows: Vec::new(),

@@ -151,6 +151,7 @@ fn change() -> ChangeRun {
         run: run(),
         reason: "because".into(),
         request: request(),
+        choice: None,
     }
 }
 

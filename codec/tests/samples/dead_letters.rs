@@ -7,6 +7,7 @@ use holdfast_scheduler::{
     ids::*,
     rows::{Key, NewestFirst, Row, StatusClass},
     time::Timestamp,
+    values::outgoing::RequestTry,
     values::{
         dead_letter::*, entity::Entity, loss::*, outgoing::OutgoingKey, request::*, run::Mode,
     },
@@ -37,6 +38,7 @@ pub fn commands() -> Vec<Command> {
             sender: Some(Sender {
                 run: payroll(),
                 call,
+                this_try: RequestTry::default(),
             }),
             entity: Some(name("account")),
             parent: None,
@@ -76,6 +78,7 @@ fn letter(class: LetterClass) -> (Key, Row) {
         expires: Some(AT),
         refused_by: Some(SessionId(4)),
         lasting_steps: vec!["wire".into()],
+        outgoing: None,
     };
     (
         Key::DeadLetter(run(), PLACE),

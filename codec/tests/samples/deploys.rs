@@ -102,6 +102,7 @@ pub fn rows() -> Vec<(Key, Row)> {
             unanswered: Vec::new(),
             protocol: Protocol(2),
             fold: None,
+            keyed_steps: Vec::new(),
         }),
         ..finished().remove(0)
     };
@@ -128,6 +129,7 @@ pub fn rows_restarted_from_a_failure() -> [(Key, Row); 2] {
         generation: Generation(1),
         operation: OperationNo(3),
         named: None,
+        owner: None,
     };
     let unanswered = |again| UnansweredStep {
         key: step_key(),
@@ -155,6 +157,7 @@ pub fn rows_restarted_from_a_failure() -> [(Key, Row); 2] {
             unanswered: vec![unanswered(None)],
             protocol: Protocol(3),
             fold: None,
+            keyed_steps: Vec::new(),
         }),
         ..finished().remove(0)
     };
@@ -224,6 +227,7 @@ pub fn row_with_a_last_fold() -> (Key, Row) {
                 journal,
                 has_undoable_children: true,
             }),
+            keyed_steps: Vec::new(),
         }),
         ..finished().remove(0)
     };

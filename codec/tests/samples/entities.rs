@@ -8,6 +8,8 @@ use holdfast_scheduler::{
     reply::JournalRow,
     rows::{Key, Row},
     time::{Millis, Timestamp},
+    values::outgoing::FailureOrigin,
+    values::outgoing::RequestTry,
     values::{
         entity::{Entity, StoredState, Sweep},
         named_key::{KeyName, NamedKey},
@@ -70,6 +72,7 @@ fn request_spec(send_after: Option<Millis>) -> Arc<RequestSpec> {
         send_after,
         permitted: vec![name("account"), name("order")],
         only_starts: false,
+        this_try: RequestTry::default(),
     })
 }
 
@@ -166,6 +169,7 @@ pub fn commands() -> Vec<Command> {
             key: SENT,
             reply,
             is_dead_letter: false,
+            origin: FailureOrigin::Decision,
         })
     });
     let of_workers = [attach, advance(Vec::new(), operations(), None)];

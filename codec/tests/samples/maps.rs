@@ -8,6 +8,7 @@ use holdfast_scheduler::{
     reply::{ItemOutcomes, JournalRow, Outcome},
     rows::{Key, Row},
     time::Millis,
+    values::outgoing::FailureOrigin,
     values::{
         map::Map,
         run::{FoldedJournal, Journal, JournalFields, Mode, Run, RunPart},
@@ -34,6 +35,7 @@ pub fn map_spec() -> MapSpec {
         settle: true,
         enough: None,
         tolerated: None,
+        inherited_keys: Vec::new(),
     }
 }
 
@@ -84,6 +86,7 @@ pub fn rows() -> Vec<(Key, Row)> {
         code: "CARD".into(),
         message: "declined".into(),
         attempts: 3,
+        origin: FailureOrigin::Decision,
     };
     let outcomes = vec![
         (OperationNo(5), Outcome::Done(bytes("\"ok\""))),

@@ -60,6 +60,7 @@ pub fn commands() -> Vec<Command> {
     let withdrawal = WithdrawRequest {
         run: run(),
         id: request(),
+        try_number: 0,
     };
     let emit = Emit {
         run: run(),
@@ -211,6 +212,9 @@ fn records() -> impl Iterator<Item = (Key, Row)> {
             number: 4,
             outcome,
             is_dead_letter: false,
+            has_leftovers: false,
+            is_mistake: false,
+            try_number: 0,
         };
         (
             Key::Request(run(), request()),

@@ -7,6 +7,8 @@ use holdfast_scheduler::{
     ids::*,
     reply::{AdvanceOutcome, Advanced, End, JournalRow, Outcome, StepGrant},
     time::{Millis, Timestamp},
+    values::outgoing::FailureOrigin,
+    values::run::Tries,
     values::{
         attribute::Attributes,
         request::OpenRequests,
@@ -86,6 +88,7 @@ fn open_steps() -> Vec<OpenKind> {
             withdrawn: false,
             attempts: attempts(state),
             key: None,
+            inherited_key: None,
         }))
     };
     (0..).zip(attempt_states()).map(step).collect()
@@ -173,6 +176,7 @@ pub(super) fn journal(delivery: Option<DeliveryNo>) -> JournalRow {
             code: "CARD".into(),
             message: "declined".into(),
             attempts: 3,
+            origin: FailureOrigin::Decision,
         },
         Outcome::Fired,
         Outcome::TimedOut,
@@ -230,6 +234,7 @@ pub(super) fn bare_run(mode: Mode) -> Run {
         recent: Recent::default(),
         inherited: Inherited::default(),
         children: Children::default(),
+        tries: Tries::default(),
     }
 }
 
@@ -247,6 +252,8 @@ pub(super) fn full_run() -> Run {
         saved_by_step: None,
         key: None,
         is_request: false,
+        inherited_key: None,
+        is_unclear: false,
     };
     Run {
         open: opens(),
@@ -363,6 +370,7 @@ pub(super) fn finished() -> Vec<FinishedRun> {
         entity_state: None,
         merged_starts: 0,
         kept_longer: Millis(0),
+        key_owner: None,
     });
     let mut done: Vec<FinishedRun> = done.collect();
     done.push(FinishedRun {

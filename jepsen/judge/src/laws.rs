@@ -58,7 +58,6 @@ pub enum Exception {
     RetriedChild,
     InlineByPosition,
     UndoneBeforeFold,
-    Terminated,
 }
 
 /// What the laws have judged and excused.
@@ -165,14 +164,18 @@ impl<'a> Court<'a> {
         let is_inline = path
             .last()
             .is_some_and(|op| op.has(Flag::Inline) && !op.has(Flag::KeyName));
+        let unit = self.unit_of(label).map(|unit| unit.label);
+        let has_namesake = self.case.ops().any(|op| {
+            op.has(Flag::Inline)
+                && op.label != label
+                && self.unit_of(op.label).map(|unit| unit.label) == unit
+        });
         let has_restarted_fold = |op: &&Op| {
             evidence.restarted.contains(&op.label)
                 && op.script().iter().any(|inner| inner.op == Kind::Fold)
         };
         match law {
-            Law::Key | Law::Once | Law::Kept
-                if is_inline && evidence.is_reported("KEY_BY_POSITION") =>
-            {
+            Law::Key | Law::Once | Law::Kept if is_inline && has_namesake => {
                 Some(Exception::InlineByPosition)
             }
             Law::Kept if path.iter().any(has_restarted_fold) => Some(Exception::UndoneBeforeFold),
@@ -256,7 +259,11 @@ impl<'a> Court<'a> {
             let first_call =
                 below.find(|op| op.op == Kind::Pay || op.is_unit() && op.op != Kind::Child);
             let is_named = first_call.is_some_and(|call| call.has(Flag::KeyName));
-            let is_warned = self.evidence.is_reported("STARTED_AGAIN");
+            // The receiver of a refused request reports what its handler has left.
+            let is_warned = self.evidence.is_reported("STARTED_AGAIN")
+                || first_call.is_some_and(|call| {
+                    call.op == Kind::Request && self.evidence.is_reported("NOT_UNDONE")
+                });
             if child.has(Flag::Retry) && !is_named && is_warned {
                 reasons.extend(vec![Exception::RetriedChild; 1 + reasons.len()]);
             }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Result, anyhow};
 use holdfast::{
-    ClientError, RestartFrom, Status,
+    Choice, ClientError, RestartFrom, Status,
     wire::{self as v1, EffectState, attribute, intent, outcome},
 };
 
@@ -74,9 +74,19 @@ impl<'a> Play<'a> {
         Ok(true)
     }
 
-    /// Looks at the statement of the bank, as the manual says for a step whose outcome is unknown.
+    /// Compares the inputs of two tries, or looks at the statement of the bank for a step whose outcome is unknown.
     async fn decide(&mut self, seen: &SeenRun) -> Result<()> {
         let run = self.run(&seen.id);
+        if let Some(call) = &seen.description.unmatched {
+            let is_same = |leftover: &&v1::Leftover| {
+                label_in(&leftover.input).is_some_and(|label| Some(label) == label_in(&call.input))
+            };
+            let same = seen.description.leftovers.iter().find(is_same);
+            let choice = same.map_or(Choice::New, |leftover| Choice::SameAs(leftover.number));
+            self.trace(|| format!("operator: {choice:?} for {call:?}"));
+            run.resume_with(choice, "").await?;
+            return Ok(());
+        }
         let ledger = self.theatre.bank.ledger();
         let recorded = self.read_journal(&seen.id).await?;
         let open = seen.description.open.iter();

@@ -221,6 +221,8 @@ async fn change_run(
             run_id: run.to_string(),
             reason: "requested by the test load".to_string(),
             request_id: request_id.to_string(),
+            as_new: false,
+            same_as: 0,
         })
     };
     let reply = match call {

@@ -180,6 +180,8 @@ pub(crate) async fn resume_waiting_runs(testbed: &Testbed, round: &str) {
             run_id: run.clone(),
             reason: "resumed after all faults were repaired".to_string(),
             request_id: format!("heal-{round}-{run}"),
+            as_new: false,
+            same_as: 0,
         };
         // The run may have moved on in the meantime.
         let _ = with_timeout(CALL_TIMEOUT, leader.runs().resume(request)).await;

@@ -184,7 +184,11 @@ impl RequestsApi {
         &self,
         request: Request<v1::WithdrawRequest>,
     ) -> Result<Response<v1::RequestStatus>, Status> {
-        let call = Call::new(request);
+        let is_from_relay = request.extensions().get::<FromRelay>().is_some();
+        let mut call = Call::new(request);
+        if call.hop == Hop::First && !is_from_relay {
+            call.message.try_number = 0;
+        }
         let withdrawal = run_requests::withdraw(&call.message).map_err(status::bad_request)?;
         let partition = self.partition_of(&withdrawal.run).await?;
         if !self.verify_limits(&partition, &withdrawal.run).await? {

@@ -152,6 +152,7 @@ mod tests {
             run: RunId::from_stored("paused"),
             reason: "lunch".to_owned(),
             request: RequestId::from_stored("1"),
+            choice: None,
         });
         let commands = [attach(), start("ready", None), start("paused", None), pause];
         let bodies = [

@@ -269,6 +269,8 @@ mod tests {
             saved_by_step: None,
             is_request: false,
             key: None,
+            inherited_key: None,
+            is_unclear: false,
         });
         run.pause_by_system("undo stuck".to_owned());
         run

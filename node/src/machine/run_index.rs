@@ -247,6 +247,7 @@ pub(super) mod tests {
             run: run(id),
             reason: "test".to_owned(),
             request: RequestId::from_stored(id),
+            choice: None,
         })
     }
 

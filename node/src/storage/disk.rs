@@ -355,6 +355,7 @@ mod tests {
             run: RunId::new("order-1").unwrap(),
             reason: String::new(),
             request: RequestId::new("1").unwrap(),
+            choice: None,
         };
         let setting = SetSetting {
             name: Name::from_stored("retention.completed"),

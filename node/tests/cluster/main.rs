@@ -82,6 +82,8 @@ fn change(run: &str) -> v1::ChangeRequest {
         run_id: run.into(),
         reason: "a test".into(),
         request_id: format!("{:x}", rand::random::<u64>()),
+        as_new: false,
+        same_as: 0,
     }
 }
 

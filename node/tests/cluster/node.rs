@@ -102,6 +102,7 @@ async fn requests_streams_and_waits_for_views_are_refused_while_the_feature_leve
     let withdrawal = v1::WithdrawRequest {
         run_id: "cart-7".into(),
         request_id: "tea".into(),
+        try_number: 0,
     };
     let read = v1::ReadStreamRequest {
         run_id: "cart-7".into(),

@@ -98,6 +98,8 @@ async fn the_runs_that_have_ended_in_all_partitions_are_counted_by_status_even_i
         run_id: run.into(),
         reason: "a test".into(),
         request_id: run.into(),
+        as_new: false,
+        same_as: 0,
     };
     cluster.runs(0).terminate(change("order-7")).await.unwrap();
     cluster.runs(0).delete(change("order-0")).await.unwrap();

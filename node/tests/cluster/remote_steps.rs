@@ -341,6 +341,8 @@ async fn heartbeats_keep_the_leases_that_they_name_and_say_when_a_step_has_to_st
         run_id: "order-1".into(),
         reason: "the customer called".into(),
         request_id: "r1".into(),
+        as_new: false,
+        same_as: 0,
     };
     cluster.runs(node).cancel(cancel).await.unwrap();
     let reply = heartbeat(&cluster, node, heartbeat_of(&busy, &[&held])).await;

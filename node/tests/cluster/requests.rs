@@ -69,6 +69,7 @@ impl Caller {
         let request = v1::WithdrawRequest {
             run_id: run.into(),
             request_id: id.into(),
+            try_number: 0,
         };
         self.0
             .clone()

@@ -547,6 +547,8 @@ async fn a_cancelled_run_undoes_its_completed_steps() {
         run_id: "order-1".into(),
         reason: "the customer called".into(),
         request_id: "r1".into(),
+        as_new: false,
+        same_as: 0,
     };
     let mut follower = cluster.runs(cluster.follower().await);
     follower.cancel(cancel).await.unwrap();
@@ -602,6 +604,8 @@ async fn the_place_of_a_terminated_run_is_free_after_a_lease_term_if_its_worker_
         run_id: "order-1".into(),
         request_id: "terminate-1".into(),
         reason: "a test".into(),
+        as_new: false,
+        same_as: 0,
     };
     let mut runs = cluster.runs(cluster.any());
     runs.terminate(request).await.unwrap();

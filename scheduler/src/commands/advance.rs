@@ -151,7 +151,7 @@ struct Changes {
     signal_tickets: BTreeMap<OperationNo, Ticket>,
     accepted_operations: Vec<Operation>,
     end: Option<End>,
-    /// The driver has continued with an output that does not count.
+    /// The driver has continued with an output that does not count, or with another ID of a child than the journal has.
     is_superseded: bool,
     /// The state with which the workflow function begins again, with another journal.
     folded: Option<Bytes>,

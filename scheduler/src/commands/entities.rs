@@ -14,6 +14,7 @@ use bytes::Bytes;
 use crate::{
     apply_context::ApplyContext,
     bounds,
+    commands::second_tries::handlers,
     commands::{
         requests::dead_letters::retries,
         runs::{completed_children, ending::begin_ending, fold_journal::fold_journal},
@@ -26,7 +27,7 @@ use crate::{
     time::Millis,
     values::{
         entity::Entity,
-        run::{FinishedRun, Mode, Run},
+        run::{FinishedRun, Mode, Run, Tries},
     },
 };
 
@@ -92,7 +93,9 @@ pub fn end_request<R: Rows>(
     run: &mut Run,
     end: &End,
 ) -> Result<(), Fault> {
-    if let Some(number) = run.request_in_progress().map(|request| request.number) {
+    if handlers::is_resumed(run, end) {
+        handlers::begin_again(context, run, end)?;
+    } else if let Some(number) = run.request_in_progress().map(|request| request.number) {
         commit::refuse(context, run, number, end)?;
     }
     if run.children.has_undoable {
@@ -102,6 +105,7 @@ pub fn end_request<R: Rows>(
     run.mode = Mode::Live;
     run.maps.clear();
     run.undos.clear();
+    run.tries = Tries::default();
     run.step_failures.forget_steps();
     run.children.take_to_end();
     run.worker_failures.forget_all();

@@ -7,6 +7,7 @@ use crate::{
     ids::{Name, RequestId, RunId},
     time::{Millis, Timestamp},
     values::outgoing::OutgoingKey,
+    values::outgoing::{FailureOrigin, RequestTry},
 };
 
 /// What a worker registers with a workflow whose runs are entities.
@@ -111,6 +112,8 @@ pub struct RequestSpec {
     pub permitted: Vec<Name>,
     /// Whether the run is only started, with the input of the step, and gets no request.
     pub only_starts: bool,
+    /// `apply` sets it in a second try.
+    pub this_try: RequestTry,
 }
 
 /// A node has learned the outcome of a request that a workflow has sent.
@@ -122,4 +125,6 @@ pub struct SettleOutgoing {
     pub reply: RequestReply,
     /// Whether the other run keeps the refused request, so that it is no loss of the sender.
     pub is_dead_letter: bool,
+    /// That of a refusal.
+    pub origin: FailureOrigin,
 }

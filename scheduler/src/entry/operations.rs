@@ -14,6 +14,7 @@ use crate::{
     values::{
         attribute::Attribute, child::ChildRefusal, retry_policy::RetryPolicy, step::Certainty,
     },
+    values::{leftover::ItemKeys, run::KeySource},
 };
 
 /// Since this protocol, workflows start child runs, withdraw operations, undo steps while they go on,
@@ -322,6 +323,8 @@ pub struct StepSpec {
     /// Whether a local step goes to any worker of the queue if its driver has no room for it.
     pub movable: bool,
     pub request: Option<Arc<RequestSpec>>,
+    /// The key of an earlier try. Only the journal has this field, and no Advance.
+    pub inherited_key: Option<Arc<KeySource>>,
 }
 
 impl StepSpec {
@@ -342,6 +345,7 @@ impl StepSpec {
             key_name: None,
             movable: false,
             request: None,
+            inherited_key: None,
         }
     }
 }
@@ -378,4 +382,13 @@ pub struct MapSpec {
     pub enough: Option<u32>,
     /// The map stops once more than this many items have failed. It replaces `settle`.
     pub tolerated: Option<u32>,
+    /// As `StepSpec::inherited_key`. The first range with an item counts.
+    pub inherited_keys: Vec<ItemKeys>,
+}
+
+impl MapSpec {
+    pub fn keys_of_item(&self, position: u32) -> Option<&ItemKeys> {
+        let mut ranges = self.inherited_keys.iter();
+        ranges.find(|keys| (keys.first..keys.end).contains(&position))
+    }
 }

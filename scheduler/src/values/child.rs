@@ -82,12 +82,7 @@ impl ChildRefusal {
     }
 
     pub fn into_outcome(self) -> Outcome {
-        let Self { code, message } = self;
-        Outcome::Failed {
-            code,
-            message,
-            attempts: 0,
-        }
+        Outcome::failed(&self.code, self.message, 0)
     }
 }
 
@@ -161,7 +156,7 @@ pub fn decide_start(
 }
 
 /// Detached children do not count, because their parent never waits for them.
-fn refuse_for_attached(parent: &Run, spec: &ChildSpec) -> Option<ChildRefusal> {
+pub fn refuse_for_attached(parent: &Run, spec: &ChildSpec) -> Option<ChildRefusal> {
     let (id, depth, open) = (&parent.id, parent.depth(), parent.children.open);
     if spec.detached {
         return None;
@@ -230,11 +225,7 @@ pub fn result_for_parent(end: &End) -> Outcome {
         }
         End::TimedOut(activity) => ("CHILD_TIMED_OUT", format!("it timed out {activity}")),
     };
-    Outcome::Failed {
-        code: code.to_owned(),
-        message,
-        attempts: 1,
-    }
+    Outcome::failed(code, message, 1)
 }
 
 /// Why the attached children of an ending run end, too.

@@ -1,12 +1,14 @@
 //! `DeadLetter`: a request that an entity has refused, and keeps until it is retried or discarded.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 
 use crate::{
     bounds,
     ids::{BatchPlace, Name, RequestId, RunId, SessionId, Version},
     time::Timestamp,
-    values::cause::Cause,
+    values::{cause::Cause, outgoing::OutgoingRequest},
 };
 
 /// The codes of the refusals that Holdfast makes itself, because a program is wrong.
@@ -46,6 +48,8 @@ pub struct DeadLetter {
     pub refused_by: Option<SessionId>,
     /// What its handler has done, and no undo has taken back.
     pub lasting_steps: Vec<String>,
+    /// Set if the entity has not refused this request but sent it, and no run has taken it.
+    pub outgoing: Option<Arc<OutgoingRequest>>,
 }
 
 impl DeadLetter {
@@ -73,13 +77,21 @@ pub enum LetterClass {
     SendMistake,
     /// The handler or a person has refused a send, or its entity was terminated.
     SendDecision,
+    /// The same for the retry of a `ClientMistake`, for whose outcome no client waits any more.
+    ClientDecision,
 }
 
 impl LetterClass {
+    pub fn is_mistake(self) -> bool {
+        matches!(self, Self::ClientMistake | Self::SendMistake)
+    }
+
     /// The number and the bytes of the dead letters of one workflow in one partition.
     pub fn bounds(self) -> (u64, u64) {
         match self {
-            Self::ClientMistake => (bounds::CLIENT_LETTERS_MAX, bounds::CLIENT_LETTER_BYTES_MAX),
+            Self::ClientMistake | Self::ClientDecision => {
+                (bounds::CLIENT_LETTERS_MAX, bounds::CLIENT_LETTER_BYTES_MAX)
+            }
             Self::SendMistake | Self::SendDecision => {
                 (bounds::SENT_LETTERS_MAX, bounds::SENT_LETTER_BYTES_MAX)
             }

@@ -8,11 +8,22 @@ use crate::{
     entry::{MapSpec, Operation, OperationKind},
     ids::{DeliveryNo, Digest, Name, OperationNo, RunId, Seq, StepKey},
     reply::{JournalRow, Outcome},
-    values::{map::Map, outgoing::UNANSWERED},
+    values::{
+        map::Map,
+        outgoing::{FailureOrigin, UNANSWERED},
+    },
 };
 
 /// Codes of failures after which the step may have happened nevertheless.
-const UNCLEAR_CODES: [&str; 4] = ["GAVE_UP", "OUTPUT_TYPE", "PANICKED", "UNSURE"];
+const UNCLEAR_CODES: [&str; 5] = [
+    "GAVE_UP",
+    OUTCOME_UNKNOWN,
+    "OUTPUT_TYPE",
+    "PANICKED",
+    "UNSURE",
+];
+/// The code of a step that must not be repeated, and whose worker was lost.
+pub const OUTCOME_UNKNOWN: &str = "OUTCOME_UNKNOWN";
 
 /// A preview names this many failed items of a map.
 const ITEMS_NAMED_MAX: usize = 10;
@@ -37,11 +48,13 @@ pub struct EndedOperations {
 }
 
 #[derive(Debug)]
-struct EndedOperation {
+pub struct EndedOperation {
     key: StepKey,
     digest: Digest,
     kind: Kind,
-    result: EffectState,
+    pub result: EffectState,
+    /// The code with which it has failed.
+    pub failure: Option<(String, FailureOrigin)>,
     /// The first operation that the function requested after it had seen the result.
     next_after_result: Option<OperationNo>,
     /// The operation with which the function gave this one up.
@@ -224,6 +237,7 @@ impl EndedOperations {
             digest: requested.digest,
             kind,
             result: EffectState::Unclear,
+            failure: None,
             next_after_result: None,
             given_up_by: None,
             is_handled: false,
@@ -245,6 +259,9 @@ impl EndedOperations {
             return;
         };
         known.result = state_after(outcome);
+        if let Outcome::Failed { code, origin, .. } = outcome {
+            known.failure = Some((code.clone(), *origin));
+        }
         if let Kind::Step {
             has_undo,
             is_request: true,
@@ -322,6 +339,22 @@ impl EndedOperations {
             .map(|(operation, known)| (*operation, known))
     }
 
+    pub fn get(&self, operation: OperationNo) -> Option<&EndedOperation> {
+        self.all.get(&operation)
+    }
+
+    /// The operation whose failure the function has seen last, with its code.
+    pub fn last_seen_failure(&self) -> Option<(OperationNo, &str)> {
+        let failures = self.all.iter().filter_map(|(operation, known)| {
+            let (code, _) = known
+                .failure
+                .as_ref()
+                .filter(|_| known.given_up_by.is_none())?;
+            Some((known.next_after_result?, *operation, code.as_str()))
+        });
+        failures.max().map(|(_, operation, code)| (operation, code))
+    }
+
     pub fn last_call(&self) -> Option<OperationNo> {
         self.all.last_key_value().map(|(operation, _)| *operation)
     }
@@ -360,7 +393,7 @@ impl EndedOperations {
         })
     }
 
-    /// The steps without a clear answer that the function may request again.
+    /// The steps without a clear answer that the function may request again, as releases before `SECOND_TRIES` find them.
     pub fn unanswered(&self, first: OperationNo) -> Vec<(OperationNo, StepKey, Digest)> {
         let dropped = self.all.range(first..);
         let dropped = dropped.map(|(operation, known)| (*operation, known));
@@ -368,7 +401,11 @@ impl EndedOperations {
             .chain(dropped)
             .filter(|(_, known)| {
                 let is_step = matches!(known.kind, Kind::Step { .. });
-                is_step && known.result == EffectState::Unclear
+                let is_unknown = known
+                    .failure
+                    .as_ref()
+                    .is_some_and(|(code, _)| code == OUTCOME_UNKNOWN);
+                is_step && known.result == EffectState::Unclear && !is_unknown
             })
             .map(|(operation, known)| (operation, known.key.clone(), known.digest))
             .collect()
@@ -426,6 +463,22 @@ impl EndedOperations {
 }
 
 impl EndedOperation {
+    /// The first operation that the function has requested after it had seen the result.
+    pub fn seen_before(&self) -> Option<OperationNo> {
+        self.next_after_result
+    }
+
+    /// An item without an outcome counts as unclear, because the journal does not say whether it has begun.
+    pub fn state_of_item(&self, position: u32) -> EffectState {
+        match &self.kind {
+            Kind::Map { items, .. } => items
+                .get(position as usize)
+                .copied()
+                .unwrap_or(EffectState::Unclear),
+            Kind::Step { .. } | Kind::Child { .. } => self.result,
+        }
+    }
+
     fn is_done(&self) -> bool {
         let is_item_done = match &self.kind {
             // The function has said that it does not need all items.

@@ -109,6 +109,7 @@ impl Map {
                 code,
                 message,
                 attempts,
+                ..
             } if self.early_end().is_none() => {
                 self.failed += 1;
                 if self.failed > self.tolerated() {
@@ -117,11 +118,8 @@ impl Map {
                         1 => String::new(),
                         failed => format!("{failed} items have failed, the last one is "),
                     };
-                    self.failure = Some(Outcome::Failed {
-                        code: code.clone(),
-                        message: truncated(&format!("{others}item {position}: {message}")),
-                        attempts: *attempts,
-                    });
+                    let message = truncated(&format!("{others}item {position}: {message}"));
+                    self.failure = Some(Outcome::failed(code, message, *attempts));
                 }
             }
             // The item was stopped, because the map or the run is ending.
@@ -229,6 +227,7 @@ mod tests {
             settle,
             enough: None,
             tolerated: None,
+            inherited_keys: Vec::new(),
         };
         Map::new(OperationNo(4), key, spec)
     }
@@ -238,11 +237,7 @@ mod tests {
     }
 
     fn failed(message: &str) -> Outcome {
-        Outcome::Failed {
-            code: "NO".to_owned(),
-            message: message.to_owned(),
-            attempts: 3,
-        }
+        Outcome::failed("NO", message, 3)
     }
 
     #[test]

@@ -8,7 +8,7 @@ use crate::{
     entry::RequestSpec,
     ids::{ParentSpan, RunId, Tenant, Ticket},
     time::Timestamp,
-    values::run::KeySource,
+    values::{leftover::SecondTry, run::KeySource},
 };
 
 /// The code with which a request fails that was withdrawn before it was received.
@@ -17,6 +17,28 @@ pub const TIMED_OUT: &str = "TIMED_OUT";
 pub const RUN_ENDED: &str = "RUN_ENDED";
 /// The code of a request that was received and has no reply, so that it may have had effects.
 pub const UNANSWERED: &str = "UNANSWERED";
+
+/// Why a request or a child has failed. Its code cannot say that, because a function may pass on any code.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum FailureOrigin {
+    /// A function or a person has decided it. So has every failure below level `MISTAKES_PASS`.
+    #[default]
+    Decision,
+    /// A program is wrong.
+    Mistake,
+    /// No function has received the request.
+    NotReceived,
+}
+
+/// Which try of a request this is. All tries have one ID, so the receiver knows what the earlier ones have left.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct RequestTry {
+    /// 0 for the first.
+    pub number: u32,
+    pub second_try: SecondTry,
+    /// Whether a function has received an earlier one.
+    pub was_received: bool,
+}
 
 /// Orders the outgoing requests of a partition as they have to be delivered.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -10,6 +10,7 @@ use crate::{
     },
     reply::Status,
     time::{Millis, Timestamp},
+    values::outgoing::RequestTry,
 };
 
 /// A request as its caller finds it by its ID. It belongs to no generation, so a late repeat finds it, too.
@@ -31,12 +32,48 @@ pub struct RequestRecord {
     pub outcome: Option<RequestOutcome>,
     /// Whether `Key::DeadLetter` has it at its place. It then has no number, and is not forgotten.
     pub is_dead_letter: bool,
+    /// That of the last `RequestTry`. A call with a lower one is late, and changes nothing.
+    pub try_number: u32,
+    /// Whether it was refused for a mistake. It is never set below level `MISTAKES_PASS`.
+    pub is_mistake: bool,
+    /// Whether it has rows under `Key::Leftover`.
+    pub has_leftovers: bool,
 }
 
 impl RequestRecord {
+    /// The record of a request of which nothing else is known.
+    pub fn new(generation: Generation, place: BatchPlace) -> Self {
+        Self {
+            name: None,
+            digest: Digest(0),
+            generation,
+            place,
+            has_started_run: false,
+            number: 0,
+            outcome: None,
+            is_dead_letter: false,
+            try_number: 0,
+            is_mistake: false,
+            has_leftovers: false,
+        }
+    }
+
     /// Whether its outcome is final.
     pub fn is_settled(&self) -> bool {
         self.outcome.is_some() && !self.is_dead_letter
+    }
+
+    /// Whether its sender may try it again. Only an entity knows what an unanswered request has done.
+    pub fn can_be_tried_again(&self, is_entity: bool) -> bool {
+        match self.outcome.as_ref().filter(|_| !self.is_dead_letter) {
+            Some(
+                RequestOutcome::Refused { .. }
+                | RequestOutcome::Withdrawn
+                | RequestOutcome::NotReceived(_),
+            ) => true,
+            Some(RequestOutcome::Unanswered(_)) => is_entity,
+            Some(RequestOutcome::Replied(_) | RequestOutcome::UnansweredAtFold) | None => false,
+        }
     }
 
     pub fn stream_position(&self) -> StreamPosition {
@@ -94,6 +131,17 @@ pub struct OpenRequest {
     pub is_overtaken: bool,
     /// The span of the caller, recorded like `source`.
     pub parent: Option<ParentSpan>,
+    pub which_try: WhichTry,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum WhichTry {
+    /// Or any other to which the earlier ones have left nothing.
+    #[default]
+    First,
+    Second,
+    /// A second try whose caller has got no outcome of the first, so that the request counts as received.
+    Resumed,
 }
 
 /// How a request has got into the queue of an entity. Other runs do not record this, nor do levels below `DEAD_LETTERS`.
@@ -110,6 +158,7 @@ pub enum RequestSource {
 pub struct Sender {
     pub run: RunId,
     pub call: SenderCall,
+    pub this_try: RequestTry,
 }
 
 /// The method of `cx` that it has used.
@@ -140,6 +189,7 @@ impl OpenRequests {
             source: RequestSource::Client,
             is_overtaken: false,
             parent: None,
+            which_try: WhichTry::First,
         });
         self.list.last_mut().expect("it has just been added")
     }
@@ -192,7 +242,11 @@ impl OpenRequests {
 impl OpenRequest {
     /// The retry of a dead letter is no longer a matter of its caller, who has got a refusal.
     pub fn can_be_withdrawn(&self) -> bool {
-        self.is_queued() && self.source != RequestSource::DeadLetter
+        !self.was_received() && self.source != RequestSource::DeadLetter
+    }
+
+    pub fn was_received(&self) -> bool {
+        !self.is_queued() || self.which_try == WhichTry::Resumed
     }
 
     pub fn is_queued(&self) -> bool {

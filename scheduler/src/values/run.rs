@@ -26,6 +26,7 @@ mod session;
 mod signals;
 mod slow_stops;
 mod time_limit;
+mod tries;
 mod undos;
 mod wake_sources;
 mod worker_failures;
@@ -67,6 +68,7 @@ pub use signals::{
     BufferedSignal, NumberedSignal, Question, SignalCounts, SignalCountsFields, SignalNumbers,
 };
 pub use time_limit::{TimeLimit, TimeLimitFields};
+pub use tries::{PassedMistake, Tries, TriesFields};
 pub use wake_sources::{LeaseTarget, LiveLease, WakeSource};
 pub use worker_failures::{
     LOSSES_BEFORE_QUARANTINE, REFUSALS_MAX, WorkerFailures, WorkerFailuresFields,
@@ -95,6 +97,7 @@ pub struct Run {
     pub parent_run: Option<ParentRun>,
     pub started: Timestamp,
     pub inherited: Inherited,
+    pub tries: Tries,
     /// `None` without a serial key, and until the time `Start::at` has come.
     pub serial_place: Option<SerialPlace>,
     pub open_input: Option<Box<OpenInput>>,
@@ -144,6 +147,7 @@ impl Run {
             parent_run: None,
             started: now,
             inherited: Inherited::default(),
+            tries: Tries::default(),
             serial_place: None,
             open_input: None,
             merged_starts: 0,
@@ -198,12 +202,17 @@ impl Run {
 
     /// What the idempotency key of a step is made of.
     pub fn key_source(&self, operation: OperationNo) -> KeySource {
-        let named = match self.step(operation) {
-            Some(step) => step.key,
-            None => self.undo(operation).and_then(|undo| undo.key),
+        let (named, inherited) = match (self.step(operation), self.undo(operation)) {
+            (Some(step), _) => (step.key, step.inherited_key.as_deref()),
+            (None, Some(undo)) => (undo.key, undo.inherited_key.as_deref()),
+            (None, None) => (None, None),
         };
+        if let Some(inherited) = inherited {
+            return inherited.clone();
+        }
         KeySource {
             named,
+            owner: named.and(self.tries.key_owner.as_ref()).cloned(),
             ..KeySource::find(
                 self.generation,
                 &self.inherited.kept,

@@ -3,6 +3,8 @@
 //! A step's body, its probe and its undo are all executed by such attempts. At most one lease is
 //! live per step, and each lease has a larger fence than the one before.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 
 use crate::{
@@ -12,7 +14,7 @@ use crate::{
     levels,
     time::{Millis, Timestamp},
     values::retry_policy::{DelayInputs, RetryDecision, RetryPolicy},
-    values::{limit_waiter::Arrival, named_key::NamedKey, outgoing::OutgoingKey},
+    values::{limit_waiter::Arrival, named_key::NamedKey, outgoing::OutgoingKey, run::KeySource},
 };
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -336,6 +338,8 @@ pub struct Step {
     pub withdrawn: bool,
     pub attempts: Attempts,
     pub key: Option<NamedKey>,
+    /// As in `StepSpec`.
+    pub inherited_key: Option<Arc<KeySource>>,
 }
 
 /// What happens to a step that may have begun when its lease was lost.
@@ -383,6 +387,7 @@ impl Step {
             withdrawn: false,
             attempts: Attempts::new(AttemptState::Scheduled { since: now }),
             key: None,
+            inherited_key: spec.inherited_key.clone(),
         }
     }
 
@@ -479,8 +484,11 @@ pub struct PendingUndo {
     /// The value that the step had saved, if it ended without an output. With it, the undo finds
     /// what the step has left elsewhere.
     pub saved_by_step: Option<Bytes>,
-    /// That of the step.
+    /// That of the step, like the next field.
     pub key: Option<NamedKey>,
+    pub inherited_key: Option<Arc<KeySource>>,
+    /// Whether the step has failed without a clear answer, and that is not reported yet.
+    pub is_unclear: bool,
     /// Whether the step and its undo are requests to another run.
     pub is_request: bool,
 }

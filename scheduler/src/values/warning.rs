@@ -17,13 +17,14 @@ const UNREAD_SIGNAL: &str = "unread signal ";
 
 /// The beginnings of what is left out, each with the code of its loss. All others have the code `LEFT_OUT`. Those without
 /// a code lose nothing, or their losses are recorded with more details.
-const LOSS_CODES: [(&str, Option<&str>); 11] = [
+const LOSS_CODES: [(&str, Option<&str>); 12] = [
     (SIGNAL, Some("UNREADABLE_SIGNAL")),
     (UNREAD_SIGNAL, Some("UNREAD_SIGNAL")),
     ("reply to request ", Some("NO_REPLY")),
     ("reply of ", Some("UNSEEN_REPLY")),
     ("undo of ", Some("NOT_UNDONE")),
     ("earlier run ", Some("STARTED_AGAIN")),
+    ("order of step ", Some("KEY_BY_POSITION")),
     ("request ", None),
     ("sent request ", None),
     ("move to v", None),
@@ -128,6 +129,19 @@ impl Warning {
     pub fn of_repeated_child(child: &RunId) -> Self {
         let reason = "a handler has detached it again, with new idempotency keys; use cx.start, which starts an ID only once";
         Self::new(&format!("earlier run {child}"), reason)
+    }
+
+    /// `repeated` is the first thing that the next attempt may do again.
+    pub fn of_retried_child(child: &RunId, repeated: &str) -> Self {
+        let reason = format!(
+            "its next attempt has new idempotency keys, so {repeated} may happen twice; give it a key name"
+        );
+        Self::new(&format!("earlier run {child}"), &reason)
+    }
+
+    pub fn of_key_by_position(step: &Name) -> Self {
+        let reason = "a second try can tell its calls apart only by their order, so one may get the key of another; give it an input or a key name";
+        Self::new(&format!("order of step {step}"), reason)
     }
 
     /// The code under which this warning is reported as a loss.

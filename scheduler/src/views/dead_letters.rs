@@ -6,6 +6,7 @@ use super::Reader;
 use crate::{
     bounds,
     commands::requests::dead_letters::retries,
+    commands::second_tries::{self, Numbered, Tried},
     ids::{BatchPlace, Name, RunId},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, TypedRows},
     values::{
@@ -46,6 +47,8 @@ pub struct LetterView {
     pub letter: Arc<DeadLetter>,
     /// Whether other code gets it without a person.
     pub is_automatic: bool,
+    /// The first operations that a retry inherits.
+    pub leftovers: Vec<Numbered>,
 }
 
 /// A page of dead letters begins after this one.
@@ -85,6 +88,7 @@ pub fn dead_letters<R: ReadRows + ?Sized>(
             None => false,
         };
         page.push(LetterView {
+            leftovers: second_tries::shown(Tried::request(&run, &letter.id).unclaimed(rows)?),
             run,
             place,
             letter,

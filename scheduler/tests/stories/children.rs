@@ -2,6 +2,7 @@
 
 use holdfast_scheduler::{
     bounds,
+    values::outgoing::FailureOrigin,
     views::{AnyRun, Filter},
 };
 
@@ -53,6 +54,7 @@ fn failed(code: &str, message: &str, attempts: u32) -> Outcome {
         code: code.into(),
         message: message.into(),
         attempts,
+        origin: FailureOrigin::Decision,
     }
 }
 

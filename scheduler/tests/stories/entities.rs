@@ -40,6 +40,7 @@ fn withdraw_request(id: &str) -> ClientCommand {
     ClientCommand::WithdrawRequest(WithdrawRequest {
         run: ada(),
         id: request_id(id),
+        try_number: 0,
     })
 }
 

@@ -1,6 +1,6 @@
 //! Maps: one operation of the workflow that executes a step for many items.
 
-use holdfast_scheduler::{bounds, values::map::Map};
+use holdfast_scheduler::{bounds, values::map::Map, values::outgoing::FailureOrigin};
 
 use super::{
     interventions::settle,
@@ -18,6 +18,7 @@ pub fn map(items: u32, in_flight_max: u32) -> MapSpec {
         settle: false,
         enough: None,
         tolerated: None,
+        inherited_keys: Vec::new(),
     }
 }
 
@@ -125,6 +126,7 @@ fn the_first_failure_stops_a_map_once_its_items_in_progress_are_over() {
         code: "NO".into(),
         message: "item 1: too dark".into(),
         attempts: 1,
+        origin: FailureOrigin::Decision,
     };
     assert_eq!(end_of_map(&reply.deliveries[0]), (&failure, vec![2]));
 }

@@ -261,6 +261,7 @@ fn the_output_of_an_item_of_a_map_can_be_as_large_as_that_of_a_step() {
         settle: false,
         enough: None,
         tolerated: None,
+        inherited_keys: Vec::new(),
     });
     let (mut story, mut driver) = with_step(map);
     let before = story.live_run(&driver.run).journal.bytes;

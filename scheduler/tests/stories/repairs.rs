@@ -88,6 +88,7 @@ fn source(generation: u32, operation: u32) -> KeySource {
         generation: Generation(generation),
         operation: OperationNo(operation),
         named: None,
+        owner: None,
     }
 }
 
@@ -257,7 +258,7 @@ fn a_step_without_a_clear_answer_keeps_its_key_through_all_restarts() {
         story.advance(&mut driver, vec![], vec![charge()]);
         let done = driver.done(0);
         story.advance(&mut driver, vec![done], vec![ship()]);
-        let kept = driver.grants[1].key_source;
+        let kept = driver.grants[1].key_source.clone();
         assert_eq!(kept, Some(source(1, 1)).filter(|_| generation > 1));
         let gave_up = driver.failed(1);
         story.advance(&mut driver, vec![gave_up], vec![]);

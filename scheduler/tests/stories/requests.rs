@@ -33,7 +33,11 @@ impl Cart {
 
     pub fn withdraw(&mut self, id: &str) -> Reply {
         let (run, id) = (self.id.clone(), request_id(id));
-        let withdrawal = WithdrawRequest { run, id };
+        let withdrawal = WithdrawRequest {
+            run,
+            id,
+            try_number: 0,
+        };
         self.story.send(ClientCommand::WithdrawRequest(withdrawal))
     }
 
@@ -488,6 +492,7 @@ fn requests_and_batches_are_refused_while_a_member_has_an_older_release() {
     let withdrawal = WithdrawRequest {
         run,
         id: request_id("a"),
+        try_number: 0,
     };
     for command in [
         ClientCommand::SendRequest(add("a")),

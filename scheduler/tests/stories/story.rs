@@ -17,6 +17,7 @@ use holdfast_scheduler::{
     rows::{MemRows, TypedRows},
     schedules,
     time::{Millis, Timestamp},
+    values::outgoing::RequestTry,
     values::{
         outgoing::{OutgoingKey, OutgoingRequest},
         run::Run,
@@ -364,6 +365,7 @@ impl Story {
             run: id.clone(),
             reason: "because".into(),
             request,
+            choice: None,
         }
     }
 
@@ -585,6 +587,7 @@ pub fn request_step(run: &str, send_after: Option<Millis>) -> StepSpec {
         send_after,
         permitted: Vec::new(),
         only_starts: false,
+        this_try: RequestTry::default(),
     };
     StepSpec {
         request: Some(Arc::new(request)),

@@ -1,6 +1,7 @@
 //! The scenes and events of entities, and of requests that a run has sent.
 
 use super::*;
+use holdfast_scheduler::values::outgoing::FailureOrigin;
 
 /// The ID of the request that has started the entity. The events `request` and `withdraw request` have another one.
 const FIRST: &str = "first";
@@ -33,6 +34,7 @@ fn settle(scene: &Scene, reply: RequestReply) -> Command {
         key: key.unwrap_or_default(),
         reply,
         is_dead_letter: false,
+        origin: FailureOrigin::Decision,
     }))
 }
 

@@ -196,6 +196,7 @@ pub fn events() -> Vec<Event> {
             client(ClientCommand::WithdrawRequest(WithdrawRequest {
                 run: id(),
                 id: request("r1"),
+                try_number: 0,
             }))
         }),
         event("resolve", |_| {

@@ -33,6 +33,7 @@ fn map() -> OperationKind {
         settle: false,
         enough: None,
         tolerated: None,
+        inherited_keys: Vec::new(),
     })
 }
 

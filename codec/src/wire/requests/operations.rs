@@ -10,6 +10,7 @@ use holdfast_scheduler::{
     entry::{Commit, HandledRequest, RequestSpec, StateChange},
     ids::{Digest, Name, OperationNo, StepKey},
     time::{Millis, Timestamp},
+    values::outgoing::RequestTry,
     values::step::{truncated, truncated_to},
 };
 
@@ -42,6 +43,7 @@ pub(super) fn operation(operation: v1::Intent) -> Checked<Operation> {
             settle: map.settle,
             enough: map.enough,
             tolerated: map.tolerated,
+            inherited_keys: Vec::new(),
         }),
         Kind::Timer(timer) if timer.at_unix_ms != 0 => {
             OperationKind::Timer(TimerSpec::At(Timestamp(timer.at_unix_ms)))
@@ -207,6 +209,7 @@ fn request_spec(step: &v1::StepIntent) -> Checked<Option<RequestSpec>> {
         send_after: target.send_after_ms.map(Millis),
         permitted: Vec::new(),
         only_starts: target.only_starts,
+        this_try: RequestTry::default(),
     }))
 }
 
@@ -263,6 +266,7 @@ fn step_spec(step: v1::StepIntent) -> Checked<StepSpec> {
         undo: optional("step.undo", &step.undo)?,
         inline: step.inline,
         output_shape: (!step.output_shape.is_empty()).then(|| step.output_shape.into()),
+        inherited_key: None,
     })
 }
 

@@ -153,6 +153,7 @@ impl Choices {
             ClientCommand::WithdrawRequest(_) => ClientCommand::WithdrawRequest(WithdrawRequest {
                 run: self.run_id(),
                 id: self.request(),
+                try_number: 0,
             }),
             ClientCommand::Emit(_) => ClientCommand::Emit(self.emit()),
             ClientCommand::RepairEntity(_) => ClientCommand::RepairEntity(self.repair_entity()),
@@ -343,6 +344,7 @@ impl Choices {
             run: self.run_id(),
             reason: self.text(),
             request: self.request(),
+            choice: None,
         }
     }
 
@@ -516,6 +518,7 @@ impl Choices {
             settle: self.flag(),
             enough: self.maybe(Self::n32),
             tolerated: self.maybe(Self::n32),
+            inherited_keys: Vec::new(),
         }
     }
 
@@ -546,6 +549,7 @@ impl Choices {
             key_name: self.maybe(Self::text),
             movable: self.n32().is_multiple_of(2),
             request: self.maybe(Self::request_spec),
+            inherited_key: None,
         }
     }
 

@@ -3,6 +3,7 @@
 use holdfast_scheduler::{
     entry::*,
     ids::*,
+    values::outgoing::RequestTry,
     values::{
         dead_letter::*,
         loss::*,
@@ -17,6 +18,7 @@ impl Choices {
         Sender {
             run: self.run_id(),
             call: self.one_of(&[SenderCall::Request, SenderCall::Send, SenderCall::Start]),
+            this_try: RequestTry::default(),
         }
     }
 
@@ -62,6 +64,7 @@ impl Choices {
             expires: self.maybe(Self::time),
             refused_by: self.maybe(Self::n64).map(SessionId),
             lasting_steps: self.list(Self::text),
+            outgoing: None,
         }
     }
 

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use holdfast_scheduler::{
     entry::*,
     ids::*,
+    values::outgoing::FailureOrigin,
+    values::outgoing::RequestTry,
     values::{
         entity::{Entity, StoredState, Sweep},
         named_key::{KeyName, NamedKey},
@@ -117,6 +119,7 @@ impl Choices {
             send_after: self.maybe(Self::span),
             permitted: self.list(Self::name),
             only_starts: self.flag(),
+            this_try: RequestTry::default(),
         })
     }
 
@@ -146,6 +149,7 @@ impl Choices {
             key: self.outgoing_key(),
             reply: self.request_reply(),
             is_dead_letter: self.flag(),
+            origin: FailureOrigin::Decision,
         }
     }
 

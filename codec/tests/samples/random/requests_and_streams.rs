@@ -4,6 +4,7 @@ use holdfast_scheduler::{
     entry::*,
     ids::*,
     reply::Status,
+    values::request::WhichTry,
     values::{
         request::*,
         streams::{Batch, Stream, Streams, Writer},
@@ -72,6 +73,7 @@ impl Choices {
                 is_overtaken: choices.flag(),
                 source: choices.request_source(),
                 parent: choices.maybe(Self::parent),
+                which_try: WhichTry::First,
             }),
             next: self.n64(),
             bytes: self.n64(),
@@ -88,6 +90,9 @@ impl Choices {
             number: self.n64(),
             outcome: self.maybe(Self::request_outcome),
             is_dead_letter: self.flag(),
+            has_leftovers: false,
+            is_mistake: false,
+            try_number: 0,
         }
     }
 

@@ -8,6 +8,8 @@ use holdfast_scheduler::{
     levels,
     reply::{AdvanceOutcome, Advanced, End, ItemOutcomes, JournalRow, Outcome, Status, StepGrant},
     rows::{Key, NewestFirst, RetentionClass, Row, StatusClass},
+    values::outgoing::FailureOrigin,
+    values::run::Tries,
     values::{
         api_keys::ApiKeys,
         attribute::Attributes,
@@ -497,6 +499,7 @@ impl Choices {
                 unanswered: self.list(Self::unanswered_step),
             }),
             children: self.children_of_run(),
+            tries: Tries::default(),
         }
     }
 
@@ -608,6 +611,8 @@ impl Choices {
             saved_by_step: self.maybe(Self::bytes),
             key: self.maybe(Self::named_key),
             is_request: self.flag(),
+            inherited_key: None,
+            is_unclear: false,
         }
     }
 
@@ -632,6 +637,7 @@ impl Choices {
             generation: Generation(self.n32()),
             operation: self.operation_no(),
             named: self.maybe(Self::named_key),
+            owner: None,
         }
     }
 
@@ -738,6 +744,7 @@ impl Choices {
                 withdrawn: self.flag(),
                 attempts: self.attempts(),
                 key: self.maybe(Self::named_key),
+                inherited_key: None,
             })),
         };
         let key = self.step_key();
@@ -783,6 +790,7 @@ impl Choices {
                     journal: choices.folded_journal(),
                     has_undoable_children: choices.flag(),
                 }),
+                keyed_steps: Vec::new(),
             }),
             kept_for_parent: self.flag(),
             forgotten: self.flag(),
@@ -791,6 +799,7 @@ impl Choices {
             entity_state: self.maybe(Self::stored_state),
             merged_starts: self.n64(),
             kept_longer: self.span(),
+            key_owner: None,
         }
     }
 
@@ -895,6 +904,7 @@ impl Choices {
                 code: self.text(),
                 message: self.text(),
                 attempts: self.n32(),
+                origin: FailureOrigin::Decision,
             },
             2 => Outcome::Fired,
             3 => Outcome::TimedOut,

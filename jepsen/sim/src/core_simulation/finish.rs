@@ -115,6 +115,7 @@ impl Generator {
                 run: run.id.clone(),
                 reason: String::new(),
                 request: RequestId::from_stored(&format!("end{round}")),
+                choice: None,
             }))?;
         }
         Ok(())
@@ -251,6 +252,7 @@ impl Generator {
                 run: run.id.clone(),
                 reason: "it is full".to_owned(),
                 request,
+                choice: None,
             }))?;
         }
         Ok(())

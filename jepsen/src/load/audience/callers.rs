@@ -90,7 +90,11 @@ impl Caller<'_> {
         let (run_id, request_id) = (self.run.to_owned(), request.to_owned());
         let call = |node: NodeClient| async move {
             if action == Withdraw {
-                let withdrawal = v1::WithdrawRequest { run_id, request_id };
+                let withdrawal = v1::WithdrawRequest {
+                    run_id,
+                    request_id,
+                    try_number: 0,
+                };
                 return node.requests().withdraw(withdrawal).await;
             }
             let request = v1::SendRequest {

@@ -59,6 +59,9 @@ impl EntitiesApi {
             .collect();
         for letter in &mut letters {
             caller.hide(&mut letter.input);
+            for leftover in &mut letter.leftovers {
+                caller.hide(&mut leftover.input);
+            }
             caller.hide_quotes(letter);
         }
         let next_page_token = end.map(|end| tokens.of_letters(&end)).unwrap_or_default();

@@ -104,7 +104,8 @@ impl Delivery {
             let is_dead_letter = relay::is_dead_letter(&answer);
             let mut next = relay::after_send(&request, answer, now);
             if let Next::Withdraw(planned) = next {
-                let withdrawal = Request::new(relay::withdrawal(&message));
+                let mut withdrawal = Request::new(relay::withdrawal(&message));
+                withdrawal.extensions_mut().insert(FromRelay);
                 let answer = self
                     .call(Requests::withdraw(&self.requests(), withdrawal))
                     .await;
@@ -122,7 +123,7 @@ impl Delivery {
                 };
                 continue;
             }
-            if let Next::Settle(reply) = next {
+            if let Next::Settle(reply, origin) = next {
                 let (sender, key) = (request.sender.clone(), self.key);
                 if self
                     .settle(SettleOutgoing {
@@ -130,6 +131,7 @@ impl Delivery {
                         key,
                         reply,
                         is_dead_letter,
+                        origin,
                     })
                     .await
                     .is_ok()

@@ -37,7 +37,11 @@ impl RequestsApi {
             let mut calls = Vec::new();
             for open in part {
                 let (run_id, request_id) = (run_id.clone(), open.request_id.clone());
-                let call = Request::new(v1::WithdrawRequest { run_id, request_id });
+                let call = Request::new(v1::WithdrawRequest {
+                    run_id,
+                    request_id,
+                    try_number: 0,
+                });
                 calls.push(Requests::withdraw(self, call));
             }
             for outcome in try_join_all(calls).await? {

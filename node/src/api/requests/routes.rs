@@ -210,7 +210,11 @@ async fn withdraw_request(
     State(http): State<Arc<Http>>,
     IdAndName(run_id, request_id): IdAndName,
 ) -> ApiResult<RequestStatus> {
-    let message = v1::WithdrawRequest { run_id, request_id };
+    let message = v1::WithdrawRequest {
+        run_id,
+        request_id,
+        try_number: 0,
+    };
     let request = http.requests.withdraw(tonic::Request::new(message)).await;
     let request = request.map_err(about_key)?.into_inner();
     let (position, request) = (request.position, RequestStatus::from(request));

@@ -217,6 +217,11 @@ fn get_reply(mut run: v1::RunDescription, position: v1::Position) -> v1::GetRepl
     run.undos
         .iter_mut()
         .for_each(|undo| caller.hide(&mut undo.saved));
+    let of_leftovers = run.leftovers.iter_mut().map(|leftover| &mut leftover.input);
+    let of_call = run.unmatched.iter_mut().map(|call| &mut call.input);
+    of_leftovers
+        .chain(of_call)
+        .for_each(|input| caller.hide(input));
     caller.hide_quotes(&mut run);
     v1::GetReply {
         position: Some(position),

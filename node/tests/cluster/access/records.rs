@@ -29,6 +29,8 @@ async fn a_change_through_any_node_is_recorded_with_its_key_and_address() {
             run_id: run.clone(),
             reason: "no stock".into(),
             request_id: "r1".into(),
+            as_new: false,
+            same_as: 0,
         };
         runs.pause(with_key(Some(&admin), pause)).await.unwrap();
         let run = runs.get(with_key(Some(&admin), get(&run))).await;

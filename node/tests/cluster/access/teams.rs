@@ -407,6 +407,8 @@ async fn no_route_and_no_event_has_anything_of_a_run_after_it_was_deleted() {
         run_id: id.clone(),
         reason: "asked to be forgotten".into(),
         request_id: "forget".into(),
+        as_new: false,
+        same_as: 0,
     };
     cluster.runs(0).terminate(change.clone()).await.unwrap();
     let targets = [id.as_str(), "another"].map(|run| target(run, MARKER, &worker, &position));

@@ -8,6 +8,7 @@ use super::{
 };
 use crate::{
     apply_context::ApplyContext,
+    commands::second_tries::{self, claim, standing::report_caught_failures},
     commands::{
         entities,
         leases::grant_lease::remember_undo,
@@ -27,6 +28,7 @@ use crate::{
     levels,
     reply::{End, Outcome},
     rows::{Fault, Key, Row, Rows},
+    values::leftover::Leftover,
     values::{
         map::Map,
         run::{OpenKind, Run},
@@ -55,22 +57,47 @@ pub(super) fn accept<R: Rows>(
         if !run.is_live() || must_wait {
             break;
         }
-        if let Some(reason) = entities::lasting::reason_to_hold(
-            context,
-            run,
-            operation,
-            &changes.accepted_operations,
-        )? {
+        let unwritten = &changes.accepted_operations;
+        if let Some(reason) = entities::lasting::reason_to_hold(context, run, operation, unwritten)?
+        {
             changes.quarantine = Some(reason);
             break;
         }
-        run.journal.accept(operation);
-        let recorded = recorded(operation.clone(), context.level);
-        changes.accepted_operations.push(recorded);
-        let outcome = accept_one(context, run, operation, changes)?;
-        let outcome = outcome.map(|outcome| (operation.number, outcome));
-        changes.undelivered_outcomes.extend(outcome);
+        if !run.tries.is_second {
+            record(context, run, operation, None, changes)?;
+            continue;
+        }
+        let Some(claim) = claim::claim(context, run, operation)? else {
+            break;
+        };
+        record(
+            context,
+            run,
+            &claim.operation,
+            claim.leftover.as_ref(),
+            changes,
+        )?;
+        if claim.needs_replay {
+            changes.is_superseded = true;
+            break;
+        }
     }
+    Ok(())
+}
+
+fn record<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+    operation: &Operation,
+    leftover: Option<&Leftover>,
+    changes: &mut Changes,
+) -> Result<(), Fault> {
+    run.journal.accept(operation);
+    let recorded = recorded(operation.clone(), context.level);
+    changes.accepted_operations.push(recorded);
+    let outcome = accept_one(context, run, operation, leftover, changes)?;
+    let outcome = outcome.map(|outcome| (operation.number, outcome));
+    changes.undelivered_outcomes.extend(outcome);
     Ok(())
 }
 
@@ -79,11 +106,12 @@ fn accept_one<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
     operation: &Operation,
+    leftover: Option<&Leftover>,
     changes: &mut Changes,
 ) -> Result<Option<Outcome>, Fault> {
     match &operation.kind {
-        OperationKind::Step(spec) => return open_step(context, run, operation, spec),
-        OperationKind::Child(spec) => return start_child(context, run, operation, spec),
+        OperationKind::Step(spec) => return open_step(context, run, operation, spec, leftover),
+        OperationKind::Child(spec) => return start_child(context, run, operation, spec, leftover),
         OperationKind::Map(spec) => {
             let map = Map::new(operation.number, operation.key.clone(), spec.clone());
             run.maps.push(map);
@@ -107,6 +135,9 @@ fn accept_one<R: Rows>(
         OperationKind::UndoTo(mark) => undos::undo_to(context, run, operation, *mark)?,
         OperationKind::Fold(state) => {
             close_waits(context, run, changes)?;
+            report_caught_failures(context, run)?;
+            second_tries::finish_run(context, run)?;
+            run.tries.forget_keyed_steps();
             changes.folded = Some(state.clone());
         }
         OperationKind::Handle(request) => {
@@ -118,11 +149,15 @@ fn accept_one<R: Rows>(
             )?);
         }
         OperationKind::Commit(commit) => {
+            report_caught_failures(context, run)?;
             changes.record_as(entities::commit::apply(context, run, commit)?);
             changes.state.clone_from(&commit.state);
             changes.end = Some(entities::completed());
         }
-        OperationKind::Complete(output) => changes.end = Some(End::Completed(output.clone())),
+        OperationKind::Complete(output) => {
+            report_caught_failures(context, run)?;
+            changes.end = Some(End::Completed(output.clone()));
+        }
         OperationKind::Fail { code, message } => {
             let (code, message) = (code.clone(), truncated(message));
             changes.end = Some(End::Failed { code, message });
@@ -157,11 +192,15 @@ fn open_step<R: Rows>(
     run: &mut Run,
     operation: &Operation,
     spec: &StepSpec,
+    leftover: Option<&Leftover>,
 ) -> Result<Option<Outcome>, Fault> {
     let input_seq = run.journal.next_seq; // the journal row of this Advance
     let occurrence = Occurrence::Step(operation.key.occurrence);
     let step = Step {
-        key: named_keys::of_step(context, run, spec, occurrence)?,
+        key: match &spec.inherited_key {
+            Some(inherited) => inherited.named,
+            None => named_keys::of_step(context, run, spec, occurrence)?,
+        },
         ..Step::new(spec, input_seq, context.now)
     };
     let kind = OpenKind::Step(Arc::new(step));
@@ -173,7 +212,16 @@ fn open_step<R: Rows>(
             step.phase = Phase::Probe;
         }
     }
-    if !spec.limits.is_empty() {
+    let taken = leftover
+        .and_then(|leftover| claim::continue_step(context, run, operation.number, spec, leftover));
+    if taken.is_some() {
+        return Ok(taken);
+    }
+    let is_held = || {
+        run.step(operation.number)
+            .is_some_and(|step| step.attempts.is_held())
+    };
+    if !spec.limits.is_empty() && !is_held() {
         schedule_step(context, run, operation.number)?;
     }
     outgoing::send_step(context, run, operation.number, spec)

@@ -6,6 +6,7 @@
 use super::Changes;
 use crate::{
     apply_context::ApplyContext,
+    commands::steps::attempt_outcome::record_output_seq,
     ids::{OperationNo, Ticket},
     journal::Delivery,
     large_payload, levels,
@@ -37,6 +38,10 @@ pub(super) fn deliver<R: Rows>(
         let signal_ticket = outcomes
             .iter()
             .find_map(|(wait, _)| changes.signal_tickets.get(wait).copied());
+        // Only a step that takes the output of an earlier try has both an undo and an outcome at once.
+        for (operation, _) in outcomes.iter().filter(|(_, outcome)| outcome.is_done()) {
+            record_output_seq(run, *operation);
+        }
         let delivery = Delivery {
             signal_ticket,
             ..Delivery::outcomes(outcomes)

@@ -19,7 +19,7 @@ use crate::{
     values::{
         dead_letter::is_mistake,
         loss::Loss,
-        request::{RequestInput, RequestOutcome, RequestSource},
+        request::{RequestInput, RequestOutcome, RequestSource, WhichTry},
         run::{KeySource, Run},
         step::truncated,
         warning::Warning,
@@ -147,6 +147,7 @@ pub fn begin<R: Rows>(
     let (number, recorded) = look_up(context, run, request)?;
     if let Some(open) = run.open_requests.get_mut(number) {
         open.received_by = Some(operation);
+        run.tries.set_second(open.which_try != WhichTry::First);
     }
     Ok(OperationKind::Handle(Box::new(recorded)))
 }
@@ -235,10 +236,16 @@ fn settle<R: Rows>(
     let mut calls = BTreeMap::new();
     for step in &request.sends {
         let call = calls.entry(&step.step).or_insert(0);
-        let key = named_keys::of_handler(context, run, &request.id, step, Occurrence::Send(*call))?;
+        let named = named_keys::of_call(
+            context,
+            run,
+            Some(&request.id),
+            step,
+            Occurrence::Send(*call),
+        )?;
         *call += 1;
         let source = KeySource {
-            named: Some(key),
+            named,
             ..KeySource::numbered(run.generation, run.journal.next_operation)
         };
         outgoing::send(context, run, step, source, parent)?;
@@ -284,7 +291,7 @@ fn judge<R: Rows>(
             .filter(|_| refusal.is_mistake);
     } else if context.level >= levels::DEAD_LETTERS {
         let past = HandlerPast::read(context, run)?;
-        refusal.is_mistake = past.is_own_mistake(&refusal.code);
+        refusal.is_mistake = past.mistake(&refusal.code).is_some();
         refusal.lasting_steps = past.lasting_steps();
         run.add_warnings(
             &past

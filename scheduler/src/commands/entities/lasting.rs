@@ -7,11 +7,16 @@ use std::collections::BTreeMap;
 use crate::{
     apply_context::ApplyContext,
     entry::{Certainty, Operation, OperationKind, StepResult, StepSpec},
-    ids::{OperationNo, RunId},
+    ids::{OperationNo, RunId, Seq},
     levels,
-    reply::Outcome,
+    reply::{End, Outcome},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows},
-    values::{dead_letter::is_mistake, outgoing::UNANSWERED, run::Run, step::truncated},
+    values::{
+        dead_letter::is_mistake,
+        outgoing::{FailureOrigin, UNANSWERED},
+        run::{FinishedRun, Run},
+        step::truncated,
+    },
 };
 
 const NAMED_MAX: usize = 8;
@@ -24,18 +29,28 @@ enum Lasting {
     Detached(RunId),
 }
 
+pub enum Mistake {
+    Own,
+    /// That of the receiver of a request, or of a child.
+    Passed,
+}
+
 /// What the journal says about the request in progress.
 #[derive(Default)]
 pub struct HandlerPast {
     lasting: BTreeMap<OperationNo, Lasting>,
     /// The codes with which its operations have failed.
-    failures: Vec<String>,
+    failures: Vec<(String, FailureOrigin)>,
 }
 
 impl HandlerPast {
     pub fn read<R: ReadRows + ?Sized>(rows: &R, run: &Run) -> Result<Self, Fault> {
-        let (mut past, mut all_or_nothing) = (Self::default(), Vec::new());
         let first = Key::Journal(run.id.clone(), run.generation, run.first_replayed_row());
+        Self::read_from(rows, first)
+    }
+
+    fn read_from<R: ReadRows + ?Sized>(rows: &R, first: Key) -> Result<Self, Fault> {
+        let (mut past, mut all_or_nothing) = (Self::default(), Vec::new());
         rows.scan(
             &KeyRange::starting_at(first, PrefixDepth::Two),
             &mut |_, row| {
@@ -48,8 +63,8 @@ impl HandlerPast {
                         .map(|one| one.number),
                 );
                 for (operation, outcome) in &row.outcomes {
-                    if let Outcome::Failed { code, .. } = outcome {
-                        past.failures.push(code.clone());
+                    if let Outcome::Failed { code, origin, .. } = outcome {
+                        past.failures.push((code.clone(), *origin));
                         if all_or_nothing.contains(operation) && code != UNANSWERED {
                             past.lasting.remove(operation);
                         }
@@ -79,9 +94,14 @@ impl HandlerPast {
         }
     }
 
-    /// A handler that only passes on the failure of an operation has made no mistake, whatever the code is.
-    pub fn is_own_mistake(&self, code: &str) -> bool {
-        is_mistake(code) && !self.failures.iter().any(|failure| failure == code)
+    /// Whose mistake it is if the function fails with this code. A decision that it passes on is none, whatever the code is.
+    pub fn mistake(&self, code: &str) -> Option<Mistake> {
+        let passed = self.failures.iter().rfind(|(failure, _)| failure == code);
+        match passed.map(|(_, origin)| origin) {
+            None => is_mistake(code).then_some(Mistake::Own),
+            Some(FailureOrigin::Mistake) => Some(Mistake::Passed),
+            Some(FailureOrigin::Decision | FailureOrigin::NotReceived) => None,
+        }
     }
 
     /// The first names of what stays done after a refusal.
@@ -125,10 +145,31 @@ fn is_all_or_nothing(operation: &Operation) -> bool {
         || matches!(&operation.kind, OperationKind::Child(child) if child.detached)
 }
 
+/// Whether a child has failed because a program is wrong.
+pub fn is_failed_by_mistake<R: Rows>(
+    context: &ApplyContext<'_, R>,
+    child: &FinishedRun,
+) -> Result<bool, Fault> {
+    match &child.end {
+        End::Failed { code, .. } if is_mistake(code) && context.level >= levels::MISTAKES_PASS => {
+            let first = Key::Journal(child.id.clone(), child.generation, Seq(0));
+            Ok(HandlerPast::read_from(context, first)?
+                .mistake(code)
+                .is_some())
+        }
+        _ => Ok(false),
+    }
+}
+
 /// Call it before the attempt is finished.
 pub fn note_result<R: Rows>(context: &ApplyContext<'_, R>, run: &mut Run, result: &StepResult) {
-    if result.has_read_key
-        && context.level >= levels::MISTAKE_AFTER_EFFECT_HELD
+    if !result.has_read_key {
+        return;
+    }
+    if context.level >= levels::SECOND_TRIES {
+        run.note_keyed_step(result.operation);
+    }
+    if context.level >= levels::MISTAKE_AFTER_EFFECT_HELD
         && run.undo(result.operation).is_none()
         && let Some(entity) = &mut run.entity
     {
@@ -140,7 +181,7 @@ pub fn note_result<R: Rows>(context: &ApplyContext<'_, R>, run: &mut Run, result
 /// does not have yet.
 pub fn reason_to_hold<R: Rows>(
     context: &ApplyContext<'_, R>,
-    run: &Run,
+    run: &mut Run,
     operation: &Operation,
     unwritten: &[Operation],
 ) -> Result<Option<String>, Fault> {
@@ -154,12 +195,22 @@ pub fn reason_to_hold<R: Rows>(
     let mut past = HandlerPast::read(context, run)?;
     past.add(unwritten);
     // A caller can make something too large, and must not block the entity with a query.
-    let counts_all_steps = entity.has_used_key || !code.ends_with("_TOO_LARGE");
+    let counts_all_steps =
+        entity.has_used_key || !run.tries.keyed_steps.is_empty() || !code.ends_with("_TOO_LARGE");
     let has_effect = past
         .lasting
         .values()
         .any(|lasting| counts_all_steps || !matches!(lasting, Lasting::Step(_)));
-    Ok((has_effect && past.is_own_mistake(code)).then(|| {
-        truncated(&format!("its handler has made a mistake after a step that no undo takes back: [{code}] {message}"))
-    }))
+    let what = match past.mistake(code).filter(|_| has_effect) {
+        None => return Ok(None),
+        Some(Mistake::Own) => "its handler has made a mistake",
+        Some(Mistake::Passed) => {
+            let (code, message) = (code.clone(), truncated(message));
+            run.tries.hold_for(End::Failed { code, message });
+            "its handler has met the mistake of another run"
+        }
+    };
+    Ok(Some(truncated(&format!(
+        "{what} after a step that no undo takes back: [{code}] {message}"
+    ))))
 }

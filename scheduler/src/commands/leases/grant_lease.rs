@@ -231,6 +231,8 @@ fn new_undo(run: &Run, operation: OperationNo) -> Option<PendingUndo> {
         attempts: None,
         saved_by_step: None,
         key: step.key,
+        inherited_key: step.inherited_key.clone(),
+        is_unclear: false,
         is_request: step.attempts.sent().is_some(),
     })
 }

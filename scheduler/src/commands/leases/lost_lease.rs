@@ -21,6 +21,7 @@ use crate::{
     levels,
     reply::Outcome,
     rows::{Fault, Rows},
+    values::ended_operations::OUTCOME_UNKNOWN,
     values::{
         retry_policy::GiveUp,
         run::{LOSSES_BEFORE_QUARANTINE, Run},
@@ -30,8 +31,6 @@ use crate::{
 
 /// Stored with the reason of a quarantine, between the number of the workers and their names.
 pub const LOST_WORKERS: &str = "workers died or sent no heartbeats while they had it";
-/// The code of a step that may have happened and must not be repeated, if its retry policy lets it fail.
-const OUTCOME_UNKNOWN: &str = "OUTCOME_UNKNOWN";
 
 /// Ends the lease on a step that may have begun. Its certainty decides what follows.
 pub fn lose_step_lease<R: Rows>(

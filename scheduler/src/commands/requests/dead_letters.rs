@@ -5,6 +5,7 @@
 
 pub mod by_hand;
 pub mod retries;
+pub mod undelivered;
 
 use std::sync::Arc;
 
@@ -12,11 +13,14 @@ use crate::{
     apply_context::ApplyContext,
     bounds,
     commands::requests::{open_requests, settled_requests},
+    commands::second_tries::Tried,
     effect::Effect,
     ids::{BatchPlace, RequestId, RunId, SessionId},
+    levels,
     losses::{self, Owner},
     reply::Status,
     rows::{Fault, Key, ReadRows, Row, Rows, TypedRows},
+    values::outgoing::RequestTry,
     values::{
         dead_letter::{DeadLetter, LetterClass, LetterSender},
         request::{
@@ -38,6 +42,8 @@ pub struct Refusal {
     pub message: String,
     /// Whether a program is wrong. Otherwise a handler or a person has decided it.
     pub is_mistake: bool,
+    /// Whether the request is a dead letter that was retried.
+    pub is_retry: bool,
     /// As in `DeadLetter`, like the next two fields.
     pub traceback: String,
     pub refused_by: Option<SessionId>,
@@ -67,7 +73,8 @@ impl Refusal {
     /// `None` if the sender acts on the refusal.
     fn class(&self, sender: Option<&Sender>) -> Option<LetterClass> {
         match sender.map(|sender| sender.call) {
-            None => self.is_mistake.then_some(LetterClass::ClientMistake),
+            None if self.is_mistake => Some(LetterClass::ClientMistake),
+            None => self.is_retry.then_some(LetterClass::ClientDecision),
             Some(SenderCall::Send) if self.is_mistake => Some(LetterClass::SendMistake),
             Some(SenderCall::Send) => Some(LetterClass::SendDecision),
             Some(SenderCall::Request | SenderCall::Start) => None,
@@ -91,6 +98,10 @@ pub fn store_refusal<R: Rows>(
     refusal: &Refusal,
 ) -> Result<(), Fault> {
     let class = refusal.class(request.sender.as_ref());
+    let record = RequestRecord {
+        is_mistake: refusal.is_mistake && context.level >= levels::MISTAKES_PASS,
+        ..record
+    };
     if let Some(class) = class {
         let is_lasting = class == LetterClass::SendMistake;
         let letter = DeadLetter {
@@ -109,6 +120,7 @@ pub fn store_refusal<R: Rows>(
             expires: (!is_lasting).then(|| context.steady_now.after(bounds::LETTER_KEPT_FOR)),
             refused_by: refusal.refused_by,
             lasting_steps: refusal.lasting_steps.clone(),
+            outgoing: None,
         };
         if is_lasting || losses::has_room_for(context, owner.id, &letter)? {
             let outcome = Some(refusal.outcome());
@@ -202,6 +214,7 @@ fn queue_again<'r, R: Rows>(
         sender: letter.sender.clone().map(|run| Sender {
             run,
             call: SenderCall::Send,
+            this_try: RequestTry::default(),
         }),
     };
     let open = open_requests::add(context, run, request, record);
@@ -249,7 +262,9 @@ pub fn delete_some<R: Rows>(context: &mut ApplyContext<'_, R>, run: &RunId) -> R
         return Ok(false);
     }
     for (_, letter) in views::dead_letters_of(context, run, BatchPlace(0))? {
-        take(context, run, &letter)?;
+        if take(context, run, &letter)?.has_leftovers {
+            Tried::request(run, &letter.id).delete(context)?;
+        }
         context.delete(Key::Request(run.clone(), letter.id.clone()));
     }
     Ok(count(context, run)? > 0)

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use crate::{
     apply_context::ApplyContext,
+    commands::second_tries::{self, Tried, handlers},
     commands::{
         entities::lasting::HandlerPast,
         requests::{
@@ -19,10 +20,12 @@ use crate::{
     levels, losses,
     reply::{Outcome, Status},
     rows::{Fault, Key, Row, Rows, TypedRows},
+    values::leftover::SecondTry,
     values::{
         dead_letter::WorkerCode,
         request::{
             OpenRequest, RequestInput, RequestOutcome, RequestRecord, RequestSource, SenderCall,
+            WhichTry,
         },
         run::{OpenKind, Run},
         step::truncated,
@@ -42,8 +45,12 @@ pub fn add<'r, R: Rows>(
     if request.sender.is_some() {
         open.source = RequestSource::Run;
     }
+    if record.has_leftovers {
+        open.which_try = WhichTry::Second;
+    }
     let record = RequestRecord {
         number: open.number,
+        is_mistake: false,
         ..record
     };
     context.put(
@@ -187,7 +194,7 @@ pub fn settle_at_end<R: Rows>(
             refuse(context, run, request.number, refusal)?;
             continue;
         }
-        if request.is_queued() {
+        if !request.was_received() {
             settle(
                 context,
                 run,
@@ -199,12 +206,15 @@ pub fn settle_at_end<R: Rows>(
         if status == Status::Completed {
             run.add_warnings(&[Warning::of_missing_reply(&request.name, "has returned")]);
         }
+        let leftovers = handlers::leftovers(context, run, &request, None, SecondTry::Retry)?;
+        let input = input_of(context, &run.id, request.number)?;
         settle(
             context,
             run,
             request.number,
             RequestOutcome::Unanswered(status),
         )?;
+        handlers::keep(context, run, &request, &input, leftovers)?;
     }
     Ok(())
 }
@@ -249,19 +259,25 @@ pub fn refuse<R: Rows>(
     if context.level < levels::DEAD_LETTERS {
         return settle(context, run, number, refusal.outcome());
     }
-    let is_overtaken = run
+    let open = run
         .open_requests
         .get(number)
-        .is_some_and(|open| open.is_overtaken);
+        .expect("the request is open")
+        .clone();
+    let leftovers =
+        handlers::leftovers(context, run, &open, Some(&refusal.code), SecondTry::Retry)?;
     let (request, record) = remove(context, run, number)?;
+    refusal.is_retry =
+        open.source == RequestSource::DeadLetter && context.level >= levels::REFUSED_RETRIES_KEPT;
     refusal
         .refused_by
-        .take_if(|_| is_overtaken || !is_send(&request));
+        .take_if(|_| open.is_overtaken || !is_send(&request));
     if let Some(session) = refusal.refused_by {
         let version = run.version;
         retries::wait_for_change(run, WorkerCode { version, session }, record.place);
     }
-    dead_letters::store_refusal(context, (&*run).into(), request, record, &refusal)
+    dead_letters::store_refusal(context, (&*run).into(), request.clone(), record, &refusal)?;
+    handlers::keep(context, run, &open, &request, leftovers)
 }
 
 /// Gives the open request with this number its outcome.
@@ -271,10 +287,15 @@ pub fn settle<R: Rows>(
     number: u64,
     outcome: RequestOutcome,
 ) -> Result<(), Fault> {
-    if matches!(outcome, RequestOutcome::Replied(_)) {
+    let is_handled = matches!(outcome, RequestOutcome::Replied(_));
+    if is_handled {
         retries::note_handled(context, run, number)?;
     }
-    let (request, record) = remove(context, run, number)?;
+    let (request, mut record) = remove(context, run, number)?;
+    if is_handled && std::mem::take(&mut record.has_leftovers) {
+        let tried = Tried::request(&run.id, &request.id);
+        second_tries::finish(context, run, &tried, record.name.as_ref())?;
+    }
     settled_requests::store(context, (&run.id, &request.id), record, outcome)
 }
 

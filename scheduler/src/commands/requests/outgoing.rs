@@ -13,6 +13,7 @@ use bytes::Bytes;
 pub use self::terminated::{forget_refused_undos, has_undecided_undo};
 use crate::{
     apply_context::ApplyContext,
+    commands::requests::dead_letters::undelivered,
     commands::{
         leases::grant_lease::remember_undo,
         runs::ending::store_or_finish,
@@ -20,14 +21,15 @@ use crate::{
     },
     effect::Effect,
     entry::{AttemptOutcome, OperationKind, RequestReply, RequestSpec, SettleOutgoing, StepSpec},
-    ids::{OperationNo, ParentSpan},
+    ids::{Generation, OperationNo, ParentSpan},
     journal::Delivery,
     levels,
     losses::{self, Owner},
     reply::{Outcome, Reply},
     rows::{Fault, Key, Row, Rows, TypedRows},
+    values::step::truncated,
     values::{
-        outgoing::{OutgoingKey, OutgoingRequest, RUN_ENDED, TIMED_OUT},
+        outgoing::{FailureOrigin, OutgoingKey, OutgoingRequest, RUN_ENDED, RequestTry, TIMED_OUT},
         run::{KeySource, Run},
         warning::{Warning, add_warnings},
     },
@@ -46,12 +48,8 @@ pub fn send_step<R: Rows>(
     let is_awaited = request.send_after.is_none();
     if is_awaited && request.run == run.id {
         run.open.remove(&operation);
-        return Ok(Some(Outcome::Failed {
-            code: "REFUSED".to_owned(),
-            message: "a run cannot wait for a request to itself; send it without waiting"
-                .to_owned(),
-            attempts: 0,
-        }));
+        let why = "a run cannot wait for a request to itself; send it without waiting";
+        return Ok(Some(Outcome::failed("REFUSED", why, 0)));
     }
     let key = send(
         context,
@@ -100,6 +98,15 @@ pub fn send<R: Rows>(
     delayed::add(context, key, &request);
     store(context, key, request);
     Ok(Some(key))
+}
+
+/// Sends a request that nothing waits for once more.
+pub fn send_now<R: Rows>(context: &mut ApplyContext<'_, R>, request: OutgoingRequest) {
+    let key = OutgoingKey {
+        due: context.now,
+        ticket: context.next_ticket(),
+    };
+    store(context, key, request);
 }
 
 /// Such a send waits for a deploy. If the name is misspelt, nothing else would show that.
@@ -159,6 +166,7 @@ pub fn send_undo<R: Rows>(
         sender,
         spec: Arc::new(RequestSpec {
             name: undo.undo.clone(),
+            this_try: RequestTry::default(),
             ..RequestSpec::clone(spec)
         }),
         input: input.clone(),
@@ -217,7 +225,7 @@ pub fn settle<R: Rows>(
         Some((Arc::unwrap_or_clone(run), operation))
     });
     let Some((mut run, operation)) = awaiting else {
-        terminated::settle(context, &request, &command.reply)?;
+        terminated::settle(context, &request, command)?;
         return Ok(Reply::Done);
     };
     let outcome = match command.reply.clone() {
@@ -227,27 +235,43 @@ pub fn settle<R: Rows>(
     if request.undo_attempt.is_some() {
         finish_undo_attempt(context, &mut run, operation, &outcome)?;
     } else {
-        retire_if_withdrawn(context, &request, &command.reply)?;
+        retire_if_withdrawn(context, &request, command)?;
         if terminated::has_withdrawn(&run, operation, &request, &command.reply, context.now) {
             terminated::send_again(context, &mut run, operation, &request)?;
         } else {
             warn_if_unseen(context, &mut run, operation, &request, &command.reply);
-            settle_step(context, &mut run, operation, &outcome)?;
+            settle_step(
+                context,
+                &mut run,
+                (operation, &request),
+                &outcome,
+                command.origin,
+            )?;
         }
     }
     store_or_finish(context, run)?;
     Ok(Reply::Done)
 }
 
-/// An ID stays withdrawn, so another try with the same key name needs another one.
+/// An ID stays withdrawn, so another call with the same key name needs another one. A second try keeps its ID, because the
+/// receiver has what the first has left.
 fn retire_if_withdrawn<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     request: &OutgoingRequest,
-    reply: &RequestReply,
+    command: &SettleOutgoing,
 ) -> Result<(), Fault> {
-    if matches!(reply, RequestReply::Refusal { code, .. } if code == TIMED_OUT || code == RUN_ENDED)
-    {
-        named_keys::retire(context, &request.sender, request.source.named)?;
+    let has_code = matches!(&command.reply, RequestReply::Refusal { code, .. } if code == TIMED_OUT || code == RUN_ENDED);
+    // A handler can pass on these codes from a request of its own.
+    let is_own =
+        command.origin == FailureOrigin::NotReceived || context.level < levels::SECOND_TRIES;
+    if has_code && is_own && request.spec.this_try.number == 0 {
+        let source = &request.source;
+        named_keys::retire_at(
+            context,
+            &request.sender,
+            source.owner.as_ref(),
+            source.named,
+        )?;
     }
     Ok(())
 }
@@ -272,51 +296,81 @@ fn warn_if_unseen<R: Rows>(
 fn settle_step<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    operation: OperationNo,
+    (operation, request): (OperationNo, &OutgoingRequest),
     outcome: &AttemptOutcome,
+    origin: FailureOrigin,
 ) -> Result<(), Fault> {
     if matches!(outcome, AttemptOutcome::Terminal { .. }) {
         run.remove_undo(operation);
     }
     // A restart has to know also of a withdrawn request whether it was handled.
-    if let Some(seen) = finish_attempt(context, run, operation, outcome)? {
+    let mut seen = finish_attempt(context, run, operation, outcome)?;
+    if let AttemptOutcome::Terminal { code, message } = outcome
+        && context.level >= levels::SECOND_TRIES
+    {
+        // It also has to know of a refusal, after which something may stand at the receiver.
+        let may_have_left =
+            origin != FailureOrigin::NotReceived || request.spec.this_try.number > 0;
+        let unseen = may_have_left.then(|| Outcome::failed(code, truncated(message), 1));
+        seen = seen.or(unseen).map(|failure| failure.with_origin(origin));
+    }
+    if let Some(seen) = seen {
         context.deliver(run, Delivery::outcomes(vec![(operation, seen)]));
     }
     Ok(())
 }
 
-/// Nothing waits for the outcome, so a refusal becomes a warning.
+/// Nothing waits for the outcome, so a refusal becomes a warning, and a dead letter of an entity.
 fn settle_send<R: Rows>(
     context: &mut ApplyContext<'_, R>,
-    request: &OutgoingRequest,
+    request: &Arc<OutgoingRequest>,
     command: &SettleOutgoing,
 ) -> Result<(), Fault> {
-    let reply @ RequestReply::Refusal { code, message } = &command.reply else {
+    let RequestReply::Refusal { code, message } = &command.reply else {
         return Ok(());
     };
     let sent = format!("sent request {} to {}", request.spec.name, request.spec.run);
     let warnings = [Warning::new(&sent, &format!("[{code}] {message}"))];
-    let report = |context: &mut ApplyContext<'_, R>, sender: Owner<'_>| {
-        if command.is_dead_letter {
-            return Ok(());
-        }
-        losses::add_dropped(
-            context,
-            sender,
-            Some(&request.spec.name),
-            code,
-            &format!("{sent}: {message}"),
-        )
-    };
+    let report =
+        |context: &mut ApplyContext<'_, R>, sender: Owner<'_>, entity: Option<Generation>| {
+            if command.is_dead_letter {
+                return Ok(());
+            }
+            if let Some(generation) = entity.filter(|_| context.level >= levels::REFUSED_SENDS_KEPT)
+                && undelivered::keep(
+                    context,
+                    (sender, generation),
+                    request,
+                    (code, &format!("{sent}: {message}")),
+                )?
+            {
+                return Ok(());
+            }
+            losses::add_dropped(
+                context,
+                sender,
+                Some(&request.spec.name),
+                code,
+                &format!("{sent}: {message}"),
+            )
+        };
     if let Some(mut run) = context.run(&request.sender)? {
-        report(context, (&*run).into())?;
+        report(
+            context,
+            (&*run).into(),
+            run.entity.as_ref().map(|_| run.generation),
+        )?;
         Arc::make_mut(&mut run).add_warnings(&warnings);
         context.store_run(run);
     } else if let Some(mut run) = context
         .finished(&request.sender)?
         .filter(|run| !run.forgotten)
     {
-        report(context, (&*run).into())?;
+        report(
+            context,
+            (&*run).into(),
+            run.entity_state.map(|_| run.generation),
+        )?;
         add_warnings(&mut Arc::make_mut(&mut run).warnings, &warnings);
         context.put(Key::Finished(run.id.clone()), Row::Finished(run));
     } else {
@@ -331,5 +385,5 @@ fn settle_send<R: Rows>(
             None => Ok(()),
         };
     }
-    retire_if_withdrawn(context, request, reply)
+    retire_if_withdrawn(context, request, command)
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use crate::{
     apply_context::ApplyContext,
     bounds,
+    commands::second_tries::handlers,
     commands::{
         calls::{idempotency::key_reused, run_status},
         entities,
@@ -18,12 +19,13 @@ use crate::{
         starts::start,
     },
     entry::{IfEnded, SendRequest, Start, WithdrawRequest},
-    ids::{BatchPlace, Digest, Generation, Name, RunId},
+    ids::{BatchPlace, Generation, Name, RequestId, RunId},
     journal::Delivery,
     levels,
     reply::{Rejected, Reply},
-    rows::{Fault, Rows, TypedRows},
+    rows::{Fault, Key, Row, Rows, TypedRows},
     time::Timestamp,
+    values::outgoing::RequestTry,
     values::{
         cluster_call::CallTarget,
         request::{OpenRequest, RequestInput, RequestOutcome, RequestRecord, Sender, SenderCall},
@@ -50,9 +52,19 @@ pub fn send<R: Rows>(
     {
         return Ok(rejected.into());
     }
-    let first = settled_requests::remembered(context, &request.run, &request.id)?;
+    let mut first = settled_requests::remembered(context, &request.run, &request.id)?;
+    let try_number = try_of(context, request).number;
+    if let Some(earlier) = first.as_ref().filter(|first| first.try_number < try_number) {
+        if !earlier.can_be_tried_again(run.as_ref().is_some_and(AnyRun::is_entity)) {
+            note_try(context, (&request.run, &request.id), earlier, try_number);
+            return Ok(Reply::Done);
+        }
+        first = None;
+    }
     if let Some(first) = &first {
-        let is_same = |name| (name, first.digest) == (&request.name, request.digest);
+        // A person may have said that a second try with another input is the same request.
+        let has_same_input = first.digest == request.digest || first.try_number > 0;
+        let is_same = |name| name == &request.name && has_same_input;
         if !first.name.as_ref().is_none_or(is_same) {
             let target = CallTarget::Run(request.run.clone());
             return Ok(key_reused(target, &request.id).into());
@@ -71,7 +83,7 @@ pub fn send<R: Rows>(
         (None, Some(start)) => start_and_send(context, request, start),
         (Some(AnyRun::Final(run)), _) if keeps_send(context, request, run) => {
             let input = input_of(context, request);
-            let record = new_record(context, request, run.generation);
+            let record = new_record(context, request, run.generation)?;
             let refusal = Refusal::of_stopped_entity(run.end.status());
             dead_letters::store_refusal(context, (&**run).into(), input, record, &refusal)?;
             Ok(Reply::Done)
@@ -108,6 +120,31 @@ fn sender_of<'r, R: Rows>(
         .sender
         .as_ref()
         .filter(|_| context.level >= levels::DEAD_LETTERS)
+}
+
+fn try_of<R: Rows>(context: &ApplyContext<'_, R>, request: &SendRequest) -> RequestTry {
+    let sender = request
+        .sender
+        .as_ref()
+        .filter(|_| context.level >= levels::SECOND_TRIES);
+    sender.map(|sender| sender.this_try).unwrap_or_default()
+}
+
+/// The sender takes the outcome that the request has or gets. So a late call of this try must not begin another one.
+fn note_try<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    (run, id): (&RunId, &RequestId),
+    record: &RequestRecord,
+    try_number: u32,
+) {
+    let record = RequestRecord {
+        try_number,
+        ..record.clone()
+    };
+    context.put(
+        Key::Request(run.clone(), id.clone()),
+        Row::Request(Arc::new(record)),
+    );
 }
 
 fn is_from<R: Rows>(
@@ -171,7 +208,7 @@ fn send_to_open_run<R: Rows>(
     if is_held_back || !open.has_room_for(&request.input) && !is_awaited() {
         return Ok(overflow(run).into());
     }
-    let record = new_record(context, request, run.generation);
+    let record = new_record(context, request, run.generation)?;
     queue(context, request, run.clone(), record)?;
     Ok(Reply::Done)
 }
@@ -186,7 +223,7 @@ fn start_and_send<R: Rows>(
     if let Some(run) = context.run(&request.run)? {
         let record = RequestRecord {
             has_started_run: true,
-            ..new_record(context, request, run.generation)
+            ..new_record(context, request, run.generation)?
         };
         queue(context, request, Arc::unwrap_or_clone(run), record)?;
     }
@@ -239,7 +276,7 @@ fn send_to_ended_run<R: Rows>(
     if start.is_some_and(|start| start.workflow != run.workflow) {
         return Ok(Rejected::IdConflict(run.id.clone()).into());
     }
-    let record = new_record(context, request, run.generation);
+    let record = new_record(context, request, run.generation)?;
     let outcome = RequestOutcome::NotReceived(run.end.status());
     settled_requests::store(context, (&run.id, &request.id), record, outcome)?;
     Ok(Reply::Done)
@@ -249,17 +286,15 @@ fn new_record<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     request: &SendRequest,
     generation: Generation,
-) -> RequestRecord {
-    RequestRecord {
+) -> Result<RequestRecord, Fault> {
+    let earlier = context.request(&request.run, &request.id)?;
+    Ok(RequestRecord {
         name: Some(request.name.clone()),
         digest: request.digest,
-        generation,
-        place: context.next_place(),
-        has_started_run: false,
-        number: 0,
-        outcome: None,
-        is_dead_letter: false,
-    }
+        try_number: try_of(context, request).number,
+        has_leftovers: earlier.is_some_and(|earlier| earlier.has_leftovers),
+        ..RequestRecord::new(generation, context.next_place())
+    })
 }
 
 fn input_of<R: Rows>(context: &ApplyContext<'_, R>, request: &SendRequest) -> RequestInput {
@@ -271,7 +306,10 @@ fn input_of<R: Rows>(context: &ApplyContext<'_, R>, request: &SendRequest) -> Re
         } else {
             Timestamp(0)
         },
-        sender: sender_of(context, request).cloned(),
+        sender: sender_of(context, request).map(|sender| Sender {
+            this_try: RequestTry::default(), // the record has what is needed of it
+            ..sender.clone()
+        }),
     }
 }
 
@@ -279,8 +317,12 @@ fn queue<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     request: &SendRequest,
     mut run: Run,
-    record: RequestRecord,
+    mut record: RequestRecord,
 ) -> Result<(), Fault> {
+    if record.try_number > 0 && run.entity.is_some() {
+        record.has_leftovers =
+            handlers::prepare(context, &run, &request.id, try_of(context, request))?;
+    }
     let mut input = input_of(context, request);
     input.sender.take_if(|_| run.entity.is_none());
     let is_traced = run.entity.is_some() && context.level >= levels::REQUEST_SPANS;
@@ -325,20 +367,32 @@ pub fn withdraw<R: Rows>(
         return run_status::not_open(context, &request.run);
     };
     let (key, withdrawn) = ((&request.run, &request.id), RequestOutcome::Withdrawn);
-    match (context.request(&request.run, &request.id)?, run) {
+    let try_number = if context.level >= levels::SECOND_TRIES {
+        request.try_number
+    } else {
+        0
+    };
+    let mut record = context.request(&request.run, &request.id)?;
+    if let Some(earlier) = record
+        .as_mut()
+        .filter(|record| record.try_number < try_number)
+    {
+        Arc::make_mut(earlier).try_number = try_number;
+        if earlier.can_be_tried_again(run.is_entity()) {
+            settled_requests::store(context, key, RequestRecord::clone(earlier), withdrawn)?;
+            return Ok(Reply::Done);
+        }
+        note_try(context, key, earlier, try_number);
+    }
+    match (record, run) {
         (None, run) => {
             let record = RequestRecord {
-                name: None,
-                digest: Digest(0),
-                generation: run.generation(),
-                place: BatchPlace(0),
-                has_started_run: false,
-                number: 0,
-                outcome: None,
-                is_dead_letter: false,
+                try_number,
+                ..RequestRecord::new(run.generation(), BatchPlace(0))
             };
             settled_requests::store(context, key, record, withdrawn)?;
         }
+        (Some(record), _) if record.try_number > try_number => {}
         (Some(record), _) if record.can_be_sent_again() => {
             settled_requests::store(context, key, Arc::unwrap_or_clone(record), withdrawn)?;
         }

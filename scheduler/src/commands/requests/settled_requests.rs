@@ -8,6 +8,7 @@ use std::sync::Arc;
 use crate::{
     apply_context::ApplyContext,
     commands::runs::collect_expired_runs::ROWS_MAX,
+    commands::second_tries::Tried,
     effect::Effect,
     ids::{RequestId, RunId},
     rows::{Fault, Key, ReadRows, Row, Rows, TypedRows},
@@ -119,7 +120,11 @@ fn forget_oldest<R: Rows>(
         }
         // The request may have been sent to another generation since.
         let record = context.request(run, &old.id)?;
-        if record.is_some_and(|record| record.is_settled() && record.number == number) {
+        if let Some(record) = record.filter(|record| record.is_settled() && record.number == number)
+        {
+            if record.has_leftovers {
+                Tried::request(run, &old.id).delete(context)?;
+            }
             context.delete(Key::Request(run.clone(), old.id));
         }
         context.delete(Key::SettledRequest(run.clone(), number));

@@ -13,6 +13,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use crate::{
     apply_context::ApplyContext,
+    commands::second_tries,
     commands::{
         calls::{
             idempotency::{CallIdentity, CallLookup},
@@ -32,7 +33,9 @@ use crate::{
     serial_queue,
     values::{
         child::ParentRun,
-        run::{FinishedRun, Inherited, KeptOperations, OpenKind, Run, TimeLimit, VersionRow},
+        run::{
+            FinishedRun, Inherited, KeptOperations, OpenKind, Run, TimeLimit, Tries, VersionRow,
+        },
     },
     views,
 };
@@ -95,6 +98,7 @@ fn restart<R: Rows>(
         ended,
         earlier,
         kept,
+        leftovers,
     } = plan;
     let input = context.input(&earlier.id, earlier.generation)?;
     let input = input.unwrap_or_default();
@@ -135,6 +139,7 @@ fn restart<R: Rows>(
         failed_attempts::copy_kept(context, &mut run, &earlier, &kept.journal)?;
         keep_steps(context, &mut run, &earlier, kept);
     }
+    second_tries::begin_generation(context, &mut run, Some(&earlier), leftovers)?;
     earlier_failures::note(context, &mut run, &earlier, copied_rows)?;
     store_part::require_protocol(&mut run, &input, context.level);
     if run.order.collects() {
@@ -165,6 +170,7 @@ fn keep_steps<R: Rows>(
         .set_undoable(!journal.completed_children.is_empty());
     let kept = kept_operations(earlier.generation, &data.kept, next);
     run.inherited = Inherited::new(kept, Vec::new());
+    run.tries = Tries::of_ended_run(data.keyed_steps, None);
     run.undos = data.undos;
     run.undos.retain(|undo| journal.keeps(undo.operation));
     fold::continue_from(run, earlier, &journal);

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use crate::{
     apply_context::ApplyContext,
+    commands::second_tries,
     commands::{
         calls::{
             idempotency::{CallIdentity, CallLookup},
@@ -21,7 +22,9 @@ use crate::{
         requests::outgoing,
         runs::{
             completed_children,
-            ending::{begin_ending, cancel_function, close_step, finish, store_or_finish},
+            ending::{
+                begin_ending, cancel_function, close_step, finish, note_unreported, store_or_finish,
+            },
         },
         steps::named_keys,
     },
@@ -110,6 +113,7 @@ pub fn cancel_replaced<R: Rows>(
         run,
         reason: format!("replaced by {newer}"),
         request: RequestId::from_stored(newer.as_str()),
+        choice: None,
     };
     let call = CallIdentity::of(&RunAction::Cancel.command(change.clone()), &change.run);
     cancel(context, &change, call).map(drop)
@@ -210,14 +214,11 @@ pub fn terminate_run<R: Rows>(
     not_undone.extend(completed_children::describe(context, &run)?);
     outgoing::forget_refused_undos(&mut run);
     // An undo in flight still takes effect, so a restart must not use the key of its step again.
-    named_keys::retire(
-        context,
-        &run.id,
-        run.running_undo().and_then(|undo| undo.key),
-    )?;
+    named_keys::retire(context, &run, run.running_undo().and_then(|undo| undo.key))?;
     let open: Vec<OperationNo> = run.open.keys().copied().collect();
     for operation in open {
         outgoing::withdraw(context, &run, operation)?;
+        note_unreported(context, &mut run, operation);
         keep_places(context, &mut run, operation)?;
         close_step(context, &mut run, operation)?;
     }
@@ -276,6 +277,15 @@ fn resume<R: Rows>(
             }
             .into());
         }
+        if let Some(choice) = command
+            .choice
+            .filter(|_| context.level >= levels::SECOND_TRIES)
+        {
+            match second_tries::choice::apply(context, &run, choice)? {
+                Ok(note) => context.deliver(&mut run, Delivery::note(note)),
+                Err(why) => return Ok(entities::repair::not_now(&run, &why)),
+            }
+        }
         resume_run(context, &mut run, &command.reason)?;
         store(context, run)
     })
@@ -295,6 +305,7 @@ pub fn resume_run<R: Rows>(
     };
     context.deliver(run, Delivery::note(note));
     run.resume(context.now);
+    run.tries.forget_unmatched(); // it pauses again if the call still has no match
     entities::restart_idle_time(context, run);
     limit_turns::assign_again(context, run)?;
     // Collected first: the lost leases below may hold further steps, and no person has decided
@@ -319,5 +330,9 @@ pub fn resume_run<R: Rows>(
             attempts.schedule(context.now);
         }
     }
-    Ok(())
+    // A replay would only meet the recorded mistake again. So this try ends, and the request gets a second one.
+    match run.tries.passed_mistake.clone() {
+        Some(mistake) if !run.is_ending() => begin_ending(context, run, mistake.end),
+        Some(_) | None => Ok(()),
+    }
 }

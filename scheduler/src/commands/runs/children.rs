@@ -12,6 +12,7 @@ use bytes::Bytes;
 use crate::{
     apply_context::ApplyContext,
     bounds,
+    commands::second_tries::{self, children::Continued},
     commands::{
         calls::store_part,
         entities,
@@ -33,13 +34,14 @@ use crate::{
     values::{
         child::{
             ChildRefusal, ChildStart, ChildrenToEnd, IdUse, ParentRun, decide_start, is_repaired,
-            reason_for_children, reason_for_withdrawn, result_for_parent,
+            reason_for_children, reason_for_withdrawn, refuse_for_attached, result_for_parent,
         },
         run::{OpenKind, Run, TimeLimit, VersionRow},
         run_order::RunOrder,
         step::truncated,
         warning::Warning,
     },
+    values::{leftover::Leftover, outgoing::FailureOrigin},
     views,
 };
 
@@ -50,8 +52,18 @@ pub fn start_child<R: Rows>(
     parent: &mut Run,
     operation: &Operation,
     spec: &ChildSpec,
+    leftover: Option<&Leftover>,
 ) -> Result<Option<Outcome>, Fault> {
-    let generation = match plan_start(context, parent, operation, spec)? {
+    let continued =
+        leftover.map(|leftover| second_tries::children::continued(context, parent, spec, leftover));
+    let start = match continued.transpose()?.flatten() {
+        Some(Continued::Takes(outcome)) => return Ok(Some(outcome)),
+        Some(Continued::Adopted) => ChildStart::Repaired,
+        Some(Continued::Begins(generation)) => refuse_for_attached(parent, spec)
+            .map_or(ChildStart::Begins(generation), ChildStart::Refused),
+        None => plan_start(context, parent, operation, spec)?,
+    };
+    let generation = match start {
         ChildStart::Begins(generation) => generation,
         ChildStart::AlreadyStarted => return Ok(Some(started())),
         ChildStart::Repaired => return adopt(context, parent, operation, &spec.run),
@@ -96,6 +108,13 @@ pub fn start_child<R: Rows>(
     context.put(input, Row::Bytes(spec.input.clone()));
     store_part::copy(context, (&parent.id, &child.id), &spec.input)?;
     store_part::require_protocol(&mut child, &spec.input, context.level);
+    second_tries::children::begin(
+        context,
+        (parent, operation),
+        &mut child,
+        earlier.as_deref(),
+        leftover,
+    )?;
     if let Some(earlier) = earlier {
         if spec.detached
             && parent.entity.is_some()
@@ -117,7 +136,7 @@ pub fn start_child<R: Rows>(
     Ok(None)
 }
 
-/// Gives a run the output of a child that a person has repaired after the run had failed.
+/// Gives a run the output of a child of an earlier try, which a person may have repaired since.
 fn adopt<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     parent: &mut Run,
@@ -201,7 +220,7 @@ pub fn deliver_result_to_parent<R: Rows>(
     let mut parent = Arc::unwrap_or_clone(parent);
     parent.children.end_one(link.withdrawn.is_some());
     let ended = context.finished(child)?;
-    if ended.is_some_and(|ended| ended.kept_for_parent) {
+    if ended.as_ref().is_some_and(|ended| ended.kept_for_parent) {
         parent.children.set_undoable(true);
     }
     if link.withdrawn.is_some() {
@@ -210,7 +229,12 @@ pub fn deliver_result_to_parent<R: Rows>(
         }
         return store_or_finish(context, parent);
     }
-    let result = result_for_parent(end);
+    let mut result = result_for_parent(end);
+    if let Some(ended) = &ended
+        && entities::lasting::is_failed_by_mistake(context, ended)?
+    {
+        result = result.with_origin(FailureOrigin::Mistake);
+    }
     if let Outcome::Done(output) = &result {
         store_part::copy(context, (child, &parent.id), output)?;
         store_part::require_protocol(&mut parent, output, context.level);

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use crate::{
     apply_context::ApplyContext,
     audit_log, bounds,
+    commands::second_tries,
     commands::{
         calls::{idempotency, store_part},
         entities,
@@ -359,6 +360,7 @@ fn delete_data<R: Rows>(context: &mut ApplyContext<'_, R>, id: &RunId) -> Result
     audit_log::delete_records_of(context, id)?;
     emit::delete_all(context, id)?;
     named_keys::delete_all(context, id)?;
+    second_tries::delete_all(context, id)?;
     losses::forget_dropped(context, id)?;
     for payload in store_part::payloads_of(context, id)? {
         store_part::delete(context, id, payload);

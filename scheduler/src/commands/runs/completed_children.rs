@@ -13,11 +13,15 @@ use crate::{
     ids::{Generation, OperationNo, RunId},
     index_rows,
     journal::Delivery,
+    levels,
     reply::{End, Rejected},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows, TypedRows},
     values::{
         child::{ParentRun, reason_for_children, reason_for_withdrawn},
-        run::{Driver, FinishedRun, Inherited, Journal, Mode, OpenKind, Recent, Run, StepFailures},
+        run::{
+            Driver, FinishedRun, Inherited, Journal, Mode, OpenKind, Recent, Run, StepFailures,
+            Tries,
+        },
         step::truncated,
     },
 };
@@ -191,8 +195,19 @@ pub fn keep_repaired<R: Rows>(
     mut finished: FinishedRun,
     link: ParentRun,
 ) -> Result<bool, Fault> {
+    let is_second_try = context.level >= levels::SECOND_TRIES;
+    let has_undoable_children = is_second_try && has_undoable_children(context, &finished.id)?;
     let restart = finished.restart.clone();
-    let Some(restart) = restart.filter(|restart| !restart.undos.is_empty()) else {
+    let Some(restart) =
+        restart.filter(|restart| !restart.undos.is_empty() || has_undoable_children)
+    else {
+        if is_second_try {
+            finished.parent_run = Some(link); // so that no other child of this try takes its ID
+            context.put(
+                Key::Finished(finished.id.clone()),
+                Row::Finished(Arc::new(finished)),
+            );
+        }
         return Ok(false);
     };
     let Some(version) = version_for(context, &finished.workflow, &finished.id)? else {
@@ -210,6 +225,7 @@ pub fn keep_repaired<R: Rows>(
         step_failures: StepFailures::reopened(finished.failure_rows),
         undos: restart.undos,
         inherited: Inherited::new(restart.kept, restart.unanswered),
+        tries: Tries::of_ended_run(restart.keyed_steps, finished.key_owner.clone()),
         recent: Recent::reopened(&finished),
         attributes: finished.attributes.clone(),
         warnings: finished.warnings.clone(),
@@ -225,10 +241,26 @@ pub fn keep_repaired<R: Rows>(
         )
     };
     child.time_limit.set_timeout(finished.timeout);
+    child.children.set_undoable(has_undoable_children);
     context.keep_for_parent(&child);
     let key = Key::Finished(finished.id.clone());
     context.put(key, Row::Finished(Arc::new(finished)));
     Ok(true)
+}
+
+fn undoable_children_of(parent: &RunId) -> KeyRange {
+    let newest = Reverse(OperationNo(u32::MAX));
+    let first = Key::UndoableChild(parent.clone(), Generation(0), newest);
+    KeyRange::starting_at(first, PrefixDepth::One)
+}
+
+fn has_undoable_children(rows: &impl ReadRows, parent: &RunId) -> Result<bool, Fault> {
+    let mut has_any = false;
+    rows.scan(&undoable_children_of(parent), &mut |_, _| {
+        has_any = true;
+        false
+    })?;
+    Ok(has_any)
 }
 
 /// Refuses a new generation of a run whose steps its parent may still have to undo. They would be forgotten.
@@ -253,21 +285,13 @@ pub fn refuse_if_undoable<R: ReadRows>(
 /// Lets the retention period of completed children begin, because the data of their parent is deleted. Returns whether
 /// there may be more.
 pub fn release<R: Rows>(context: &mut ApplyContext<'_, R>, parent: &RunId) -> Result<bool, Fault> {
-    let first = Key::UndoableChild(
-        parent.clone(),
-        Generation(0),
-        Reverse(OperationNo(u32::MAX)),
-    );
     let mut children = Vec::new();
-    context.scan(
-        &KeyRange::starting_at(first, PrefixDepth::One),
-        &mut |key, row| {
-            if let Row::UndoableChild(child) = row {
-                children.push((key, child));
-            }
-            children.len() < bounds::RUNS_PER_COMMAND_MAX
-        },
-    )?;
+    context.scan(&undoable_children_of(parent), &mut |key, row| {
+        if let Row::UndoableChild(child) = row {
+            children.push((key, child));
+        }
+        children.len() < bounds::RUNS_PER_COMMAND_MAX
+    })?;
     for (key, child) in &children {
         context.delete(key.clone());
         let finished = context.finished(&child.id)?;

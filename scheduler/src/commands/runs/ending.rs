@@ -29,6 +29,7 @@ use crate::{
     levels,
     reply::End,
     rows::{Fault, Rows},
+    values::step::Step,
     values::{
         child::reason_for_withdrawn,
         run::{Mode, OpenKind, Run},
@@ -122,6 +123,7 @@ pub fn begin_ending<R: Rows>(
     let completes = matches!(end, End::Completed(_));
     run.mode = Mode::Undoing { end };
     run.driver.stop_waiting();
+    run.tries.forget_unmatched();
     run.children.end_all(context.now);
     let open_steps: BTreeSet<OperationNo> = run.steps().map(|(operation, _)| operation).collect();
     for undo in &mut run.undos {
@@ -196,6 +198,7 @@ fn stop_step<R: Rows>(
         .filter(|step| has_driver || !step.is_local()) // only a driver reports local steps
         .and_then(|step| step.attempts.lease().copied());
     let Some(lease) = lease else {
+        note_unreported(context, run, operation);
         keep_places(context, run, operation)?; // a quarantine may have told it to stop
         return close_step(context, run, operation);
     };
@@ -206,6 +209,19 @@ fn stop_step<R: Rows>(
         why,
     });
     Ok(())
+}
+
+/// An attempt that has begun and never reports may have read its key.
+pub fn note_unreported<R: Rows>(
+    context: &ApplyContext<'_, R>,
+    run: &mut Run,
+    operation: OperationNo,
+) {
+    let is_unreported =
+        |step: &Step| step.attempts.lease().is_some() || step.attempts.lost.is_some();
+    if context.level >= levels::SECOND_TRIES && run.step(operation).is_some_and(is_unreported) {
+        run.note_keyed_step(operation);
+    }
 }
 
 /// Removes a withdrawn step whose last attempt has ended. If the run waits for nothing else, it becomes
@@ -232,6 +248,9 @@ pub fn close_step<R: Rows>(
     release_limits(context, run, operation)?;
     let step = run.step(operation);
     let saved = step.and_then(|step| step.attempts.saved_value().cloned());
+    if step.is_some_and(|step| step.attempts.lost.is_some()) {
+        note_unreported(context, run, operation);
+    }
     run.open.remove(&operation);
     if saved.is_some()
         && let Some(undo) = run.undo_mut(operation)

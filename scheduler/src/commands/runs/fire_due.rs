@@ -164,11 +164,10 @@ fn fire_operations<R: Rows>(
             Some(OpenKind::Timer { .. }) => Outcome::Fired,
             Some(OpenKind::Wait { due, .. }) if *due == Some(at) => Outcome::TimedOut,
             Some(OpenKind::Receive { .. }) => Outcome::TimedOut,
-            Some(OpenKind::Wait { .. }) => Outcome::Failed {
-                code: "HEARTBEAT_MISSED".to_owned(),
-                message: "the side that has to answer has sent no heartbeat in time".to_owned(),
-                attempts: 0,
-            },
+            Some(OpenKind::Wait { .. }) => {
+                let why = "the side that has to answer has sent no heartbeat in time";
+                Outcome::failed("HEARTBEAT_MISSED", why, 0)
+            }
             Some(OpenKind::Step(_)) => {
                 schedule_step(context, run, operation)?;
                 continue;

@@ -7,6 +7,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use crate::{
     apply_context::ApplyContext,
     bounds,
+    commands::second_tries,
     commands::{
         calls::{
             idempotency::{self, CallIdentity, CallLookup},
@@ -25,6 +26,7 @@ use crate::{
     reply::{End, Rejected, Reply},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows, TypedRows},
     serial_queue,
+    values::leftover::SecondTry,
     values::{
         attribute::Attributes,
         run::{FinishedRun, Mode, Run, TimeLimit, VersionRow},
@@ -458,6 +460,12 @@ fn start_run<R: Rows>(
     if let Some(earlier) = earlier {
         entities::state::inherit(context, &mut run, earlier);
         let is_restart = earlier_generation::is_tried_again(&run, earlier);
+        let leftovers = if is_restart {
+            second_tries::of_generation(context, earlier, SecondTry::Afresh)?
+        } else {
+            Vec::new()
+        };
+        second_tries::begin_generation(context, &mut run, Some(earlier), leftovers)?;
         earlier_generation::replace(context, &run, earlier, is_restart)?;
         earlier_generation::warn_if_left_behind(context, &mut run)?;
     }

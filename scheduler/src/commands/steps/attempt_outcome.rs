@@ -162,11 +162,7 @@ fn failed_outcome(run: &Run, operation: OperationNo, outcome: &AttemptOutcome) -
     let attempts = run
         .step(operation)
         .map_or(1, |step| step.attempts.failures.saturating_add(1));
-    Outcome::Failed {
-        code,
-        message,
-        attempts,
-    }
+    Outcome::failed(&code, message, attempts)
 }
 
 fn complete_step<R: Rows>(
@@ -182,7 +178,7 @@ fn complete_step<R: Rows>(
 }
 
 /// The next journal row will contain the output, which the undo of the step receives.
-fn record_output_seq(run: &mut Run, operation: OperationNo) {
+pub fn record_output_seq(run: &mut Run, operation: OperationNo) {
     let seq = run.journal.next_seq;
     if let Some(undo) = run.undo_mut(operation) {
         undo.output_seq = Some(seq);
@@ -264,23 +260,21 @@ pub fn fail_step<R: Rows>(
     if context.level >= levels::FAILED_STEPS_REMEMBERED {
         run.remember_failed_step(operation, code, context.now);
     }
-    let code = code.to_owned();
+    if let Some(undo) = run.undo_mut(operation) {
+        undo.is_unclear = context.level >= levels::CAUGHT_FAILURES_REPORTED;
+    }
     let step = run.step(operation);
     let attempts = step.map_or(1, |step| step.attempts.failures);
     let ends_run = step.is_some_and(|step| step.retry.give_up == GiveUp::Compensate);
     close_step(context, run, operation)?;
     if ends_run {
         let end = End::Failed {
-            code: code.clone(),
+            code: code.to_owned(),
             message: message.clone(),
         };
         fail_run(context, run, end)?;
     }
-    Ok(Outcome::Failed {
-        code,
-        message,
-        attempts,
-    })
+    Ok(Outcome::failed(code, message, attempts))
 }
 
 /// Begins to end a run. A paused or quarantined run keeps that state and ends after it is resumed.

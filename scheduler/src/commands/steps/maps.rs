@@ -91,11 +91,21 @@ fn begin_items<R: Rows>(
         // Only the driver executes the item, and it knows the input.
         let mut step = Step::new(&map.spec.step, Seq(0), context.now);
         if let Some(map) = run.map(operation) {
-            let occurrence = Occurrence::Item {
-                map: key.occurrence,
-                position: item.0 - operation.0 - 1,
-            };
-            step.key = named_keys::of_step(context, run, &map.spec.step, occurrence)?;
+            let position = map.position_of(item);
+            // A restart has given the item a new key if its generation is not that of the map.
+            let is_renewed = || run.generation_of(item) != run.generation_of(operation);
+            if let Some(keys) = map.spec.keys_of_item(position).filter(|_| !is_renewed()) {
+                let inherited =
+                    named_keys::of_inherited_item(context, run, &map.spec.step, keys, position)?;
+                step.key = inherited.named;
+                step.inherited_key = Some(Arc::new(inherited));
+            } else {
+                let occurrence = Occurrence::Item {
+                    map: key.occurrence,
+                    position,
+                };
+                step.key = named_keys::of_step(context, run, &map.spec.step, occurrence)?;
+            }
         }
         run.add_open_operation(item, key, OpenKind::Step(Arc::new(step)));
         schedule_step(context, run, item)?;

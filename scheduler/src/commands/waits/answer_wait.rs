@@ -58,15 +58,7 @@ pub fn apply<R: Rows>(
             return Ok(Rejected::Invalid(NOT_FALLIBLE.to_owned()).into());
         }
         Some(AnswerKind::Failure { code, message }) => {
-            let attempts = 0;
-            (
-                Outcome::Failed {
-                    code,
-                    message,
-                    attempts,
-                },
-                "rejected",
-            )
+            (Outcome::failed(&code, message, 0), "rejected")
         }
     };
     let large = PayloadId::parse(&command.payload);

@@ -60,6 +60,7 @@ pub struct FinishedRun {
     pub forgotten: bool,
     /// Set for an entity.
     pub entity_state: Option<StoredState>,
+    pub key_owner: Option<RunId>,
 }
 
 impl FinishedRun {
@@ -115,6 +116,7 @@ pub struct RestartData {
     pub kept: Vec<KeptOperations>,
     pub unanswered: Vec<UnansweredStep>,
     pub protocol: Protocol,
+    pub keyed_steps: Vec<Name>,
     /// `None` if the journal is whole.
     pub fold: Option<LastFold>,
 }

@@ -85,6 +85,8 @@ mod tests {
             saved_by_step: None,
             is_request: false,
             key: None,
+            inherited_key: None,
+            is_unclear: false,
         }
     }
 

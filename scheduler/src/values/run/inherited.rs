@@ -3,7 +3,7 @@
 use super::part;
 use crate::{
     entry::Operation,
-    ids::{Digest, Generation, OperationNo, StepKey},
+    ids::{Digest, Generation, OperationNo, RunId, StepKey},
     values::named_key::NamedKey,
 };
 
@@ -13,7 +13,7 @@ part!(Inherited(InheritedFields));
 pub struct InheritedFields {
     /// Sorted by operation.
     pub kept: Vec<KeptOperations>,
-    /// Steps of earlier generations that keep their idempotency keys.
+    /// Steps of earlier generations that keep their idempotency keys. From level `SECOND_TRIES` on, they are leftovers instead.
     pub unanswered: Vec<UnansweredStep>,
 }
 
@@ -66,12 +66,14 @@ pub struct UnansweredStep {
 }
 
 /// What the idempotency key of a step is made of: where it was requested first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeySource {
     pub generation: Generation,
     pub operation: OperationNo,
     /// Takes the place of the other fields.
     pub named: Option<NamedKey>,
+    /// The run from whose ID a named key follows, if that is an earlier attempt of a child.
+    pub owner: Option<RunId>,
 }
 
 impl KeySource {
@@ -80,6 +82,7 @@ impl KeySource {
             generation,
             operation,
             named: None,
+            owner: None,
         }
     }
 
@@ -93,7 +96,7 @@ impl KeySource {
         let repeated = unanswered.iter().find(|step| step.again == Some(operation));
         repeated.map_or_else(
             || Self::numbered(generation_of(own, kept, operation), operation),
-            |step| step.source,
+            |step| step.source.clone(),
         )
     }
 }

@@ -1,5 +1,6 @@
 //! The bounds of dead letters, and what time does to them and to idle entities.
 
+use holdfast_scheduler::values::outgoing::RequestTry;
 use holdfast_scheduler::values::request::{Sender, SenderCall};
 
 use super::*;
@@ -13,6 +14,7 @@ fn send_from(sender: Option<&str>, id: &str, input: &Bytes) -> ClientCommand {
         send.sender = sender.map(|sender| Sender {
             run: run_id(sender),
             call: SenderCall::Send,
+            this_try: RequestTry::default(),
         });
     }
     command

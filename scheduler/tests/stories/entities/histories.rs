@@ -3,6 +3,7 @@
 mod ledger;
 mod worker;
 
+use holdfast_scheduler::values::outgoing::FailureOrigin;
 use std::collections::BTreeSet;
 
 use holdfast_scheduler::values::run::Run;
@@ -135,6 +136,7 @@ impl History {
                 key,
                 reply,
                 is_dead_letter: false,
+                origin: FailureOrigin::Decision,
             });
             if self.one_in(5) {
                 self.send(command.clone());

@@ -204,6 +204,7 @@ impl Generator {
             run: self.random_run(),
             reason: (*self.dice.pick(&["because", "because", "lunch"])).to_owned(),
             request: self.request(),
+            choice: None,
         }
     }
 

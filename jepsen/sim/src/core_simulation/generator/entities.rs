@@ -159,7 +159,11 @@ impl Generator {
             }),
             (3, Some(earlier)) => ClientCommand::SendRequest(earlier),
             (4..6, Some(SendRequest { run, id, .. })) => {
-                ClientCommand::WithdrawRequest(WithdrawRequest { run, id })
+                ClientCommand::WithdrawRequest(WithdrawRequest {
+                    run,
+                    id,
+                    try_number: 0,
+                })
             }
             _ => {
                 let (account, handler) = (self.random_account(), self.random_handler());

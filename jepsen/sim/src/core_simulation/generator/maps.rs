@@ -32,6 +32,7 @@ impl Generator {
             settle: self.dice.chance(50),
             enough: self.dice.chance(20).then(|| self.dice.below_u32(4)),
             tolerated: self.dice.chance(20).then(|| self.dice.below_u32(3)),
+            inherited_keys: Vec::new(),
         }
     }
 

@@ -34,7 +34,11 @@ impl Generator {
                 ..earlier
             },
             (6..8, Some(SendRequest { run, id, .. })) => {
-                return ClientCommand::WithdrawRequest(WithdrawRequest { run, id });
+                return ClientCommand::WithdrawRequest(WithdrawRequest {
+                    run,
+                    id,
+                    try_number: 0,
+                });
             }
             (8, _) if self.dice.chance(50) => SendRequest {
                 input: Bytes::from_static(&LARGE_PAYLOAD),
@@ -43,7 +47,11 @@ impl Generator {
             // The withdrawal overtakes its request, which may come later as a repeat.
             (8, _) => {
                 let SendRequest { run, id, .. } = self.remembered_request();
-                return ClientCommand::WithdrawRequest(WithdrawRequest { run, id });
+                return ClientCommand::WithdrawRequest(WithdrawRequest {
+                    run,
+                    id,
+                    try_number: 0,
+                });
             }
             _ => self.remembered_request(),
         };

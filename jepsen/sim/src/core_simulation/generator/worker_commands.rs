@@ -243,6 +243,7 @@ impl Generator {
             key_name: None,
             movable: self.has_capacities && self.dice.chance(30),
             request: None,
+            inherited_key: None,
         }
     }
 

@@ -96,6 +96,8 @@ impl ChangeRequest {
             run_id: id.to_owned(),
             reason: self.reason.unwrap_or_default(),
             request_id: key.value,
+            as_new: false,
+            same_as: 0,
         })
     }
 }

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use bytes::Bytes;
 
-use super::{ENTITY_STOPPED, discard, find, queue_again};
+use super::{ENTITY_STOPPED, discard, find, queue_again, undelivered};
 use crate::{
     apply_context::ApplyContext,
     commands::{entities, requests::request, runs::ending::store_or_finish, starts::start},
@@ -40,13 +40,34 @@ pub fn apply<R: Rows>(
         }
         return Ok(processed(&letters));
     }
+    let all = processed(&letters);
+    let (sent, letters): (Vec<_>, Vec<_>) = letters
+        .into_iter()
+        .partition(|letter| letter.outgoing.is_some());
+    if !letters.is_empty()
+        && let refused @ Reply::Rejected(_) = queue(context, &run, &letters)?
+    {
+        return Ok(refused);
+    }
+    for letter in &sent {
+        undelivered::send_again(context, id, letter)?;
+    }
+    Ok(all)
+}
+
+fn queue<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &AnyRun,
+    letters: &[Arc<DeadLetter>],
+) -> Result<Reply, Fault> {
+    let id = run.id();
     if let Some(other) = letters
         .iter()
         .find(|letter| letter.workflow != *run.workflow())
     {
         return Ok(request::other_entity(id, run.workflow(), &other.workflow).into());
     }
-    if let AnyRun::Final(ended) = &run
+    if let AnyRun::Final(ended) = run
         && let refused @ Reply::Rejected(_) = begin_again(context, ended)?
     {
         return Ok(refused);
@@ -59,12 +80,12 @@ pub fn apply<R: Rows>(
     if !run.open_requests.has_room_for(&letters[0].input) {
         return Ok(request::overflow(&run).into());
     }
-    for letter in &letters {
+    for letter in letters {
         queue_again(context, &mut run, letter)?.is_overtaken = true;
     }
     entities::prepare_next(context, &mut run)?;
     store_or_finish(context, run)?;
-    Ok(processed(&letters))
+    Ok(Reply::Done)
 }
 
 /// A workflow repeats a send under its key name. If only a termination has refused it, the restarted entity takes it.

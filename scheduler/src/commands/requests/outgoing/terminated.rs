@@ -7,8 +7,9 @@ use std::sync::Arc;
 use super::{retire_if_withdrawn, store};
 use crate::{
     apply_context::ApplyContext,
-    entry::RequestReply,
+    entry::{RequestReply, SettleOutgoing},
     ids::OperationNo,
+    levels,
     rows::{Fault, Key, ReadRows, Row, Rows, TypedRows},
     time::Timestamp,
     values::{
@@ -47,17 +48,16 @@ pub fn has_undecided_undo<R: ReadRows>(rows: &R, run: &FinishedRun) -> Result<bo
 pub(super) fn settle<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     request: &OutgoingRequest,
-    reply: &RequestReply,
+    command: &SettleOutgoing,
 ) -> Result<(), Fault> {
-    if request.undo_attempt.is_some() || matches!(reply, RequestReply::Value(_)) {
+    if request.undo_attempt.is_some() || matches!(command.reply, RequestReply::Value(_)) {
         return Ok(());
     }
-    let sent = KeySource {
-        named: None,
-        ..request.source
-    };
-    let is_needless = |undo: &PendingUndo, source: KeySource| {
-        source == sent && (undo.withdrawn || undo.requested) && undo.attempts.is_none()
+    let is_needless = |undo: &PendingUndo, numbered: KeySource| {
+        let source = undo.inherited_key.as_deref().unwrap_or(&numbered);
+        let is_same = (source.generation, source.operation)
+            == (request.source.generation, request.source.operation);
+        is_same && (undo.withdrawn || undo.requested) && undo.attempts.is_none()
     };
     if let Some(mut run) = context.run(&request.sender)?.map(Arc::unwrap_or_clone) {
         let source = |operation| {
@@ -68,9 +68,16 @@ pub(super) fn settle<R: Rows>(
                 operation,
             )
         };
+        // A second try of the request has the same ID, and gets its own outcome.
+        let has_second_tries = context.level >= levels::SECOND_TRIES;
+        let is_tried_again = |undo: &PendingUndo| has_second_tries && undo.inherited_key.is_some();
         run.undos
-            .retain(|undo| !is_needless(undo, source(undo.operation)));
+            .retain(|undo| is_tried_again(undo) || !is_needless(undo, source(undo.operation)));
+        let is_restarted = run.tries.is_second;
         context.store_run(run);
+        if is_restarted {
+            return Ok(());
+        }
     } else if let Some(run) = context
         .finished(&request.sender)?
         .filter(|run| !run.forgotten)
@@ -87,7 +94,7 @@ pub(super) fn settle<R: Rows>(
     } else {
         return Ok(()); // it was deleted
     }
-    retire_if_withdrawn(context, request, reply)
+    retire_if_withdrawn(context, request, command)
 }
 
 /// Whether a restart has repeated a request under its old ID, only to learn that the termination had withdrawn it.

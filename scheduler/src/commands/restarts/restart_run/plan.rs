@@ -7,6 +7,10 @@ use std::{collections::BTreeSet, sync::Arc};
 use super::{children::find_not_started, unreadable::UnreadableRequests};
 use crate::{
     bounds,
+    commands::second_tries::{
+        self, Numbered,
+        collect::{EndedTry, is_undone_child},
+    },
     commands::{
         requests::outgoing, restarts::earlier_generation,
         runs::completed_children::refuse_if_undoable, starts::start::version_for,
@@ -17,6 +21,7 @@ use crate::{
     reply::{End, JournalRow, Rejected, Status},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, TypedRows},
     shell,
+    values::leftover::{Leftover, SecondTry},
     values::{
         ended_operations::{EndedOperations, RepeatedEffect},
         kept_journal::KeptJournal,
@@ -34,6 +39,8 @@ pub struct RestartPlan {
     pub earlier: Arc<FinishedRun>,
     /// `None` if the run restarts from the beginning.
     pub kept: Option<KeptSteps>,
+    /// What the operations that are requested again inherit.
+    pub leftovers: Vec<Leftover>,
 }
 
 /// What a new generation keeps of the earlier one.
@@ -50,6 +57,7 @@ pub struct Repair {
     pub maps: Vec<Map>,
     /// The items among them that were refused for good.
     pub refused_items: Vec<OperationNo>,
+    /// Empty from level `SECOND_TRIES` on.
     pub unanswered: Vec<UnansweredStep>,
 }
 
@@ -62,6 +70,8 @@ pub struct RestartPreview {
     pub kept_children: Vec<RunId>,
     /// The first child runs whose start is refused, because they are still open.
     pub open_children: Vec<RunId>,
+    /// The first operations that inherit.
+    pub leftovers: Vec<Numbered>,
     /// Whether parts of the journal are deleted, so that other effects may happen again as well.
     pub is_incomplete: bool,
     pub earlier_version: Version,
@@ -78,7 +88,7 @@ pub fn preview_restart<R: ReadRows>(
         Ok(plan) => plan,
         Err(rejected) => return Ok(Err(rejected)),
     };
-    let operations = read_operations(rows, &plan.earlier)?;
+    let operations = EndedTry::of_run(&plan.earlier).operations(rows)?;
     let first = plan
         .kept
         .as_ref()
@@ -102,6 +112,11 @@ pub fn preview_restart<R: ReadRows>(
         repeated: operations.repeated(first, is_repeated),
         kept_children: children.kept,
         open_children: children.open,
+        leftovers: second_tries::shown(
+            (1..)
+                .zip(plan.leftovers.iter().cloned().map(Arc::new))
+                .collect(),
+        ),
         is_incomplete: !is_entity
             && (earlier.restart.is_none()
                 || (plan.kept.is_none() && earlier.last_fold().is_some())),
@@ -143,6 +158,7 @@ pub fn plan_restart<R: ReadRows>(
         }
         RestartPoint::Beginning => {
             return Ok(Ok(RestartPlan {
+                leftovers: second_tries::of_generation(rows, &earlier, SecondTry::Afresh)?,
                 ended,
                 earlier,
                 kept: None,
@@ -159,11 +175,39 @@ pub fn plan_restart<R: ReadRows>(
             keep_despite_failure(rows, &earlier)?
         }
     };
-    Ok(kept.map(|kept| RestartPlan {
+    let kept = match kept {
+        Ok(kept) => kept,
+        Err(rejected) => return Ok(Err(rejected)),
+    };
+    Ok(Ok(RestartPlan {
+        leftovers: leftovers_beside(rows, &earlier, &kept)?,
         ended,
         earlier,
         kept: Some(kept),
     }))
+}
+
+fn has_second_tries<R: ReadRows>(rows: &R) -> Result<bool, Fault> {
+    Ok(rows.partition()?.unwrap_or_default().level >= levels::SECOND_TRIES)
+}
+
+/// The leftovers among the operations that a restart does not keep.
+fn leftovers_beside<R: ReadRows>(
+    rows: &R,
+    earlier: &FinishedRun,
+    kept: &KeptSteps,
+) -> Result<Vec<Leftover>, Fault> {
+    if !has_second_tries(rows)? {
+        return Ok(Vec::new());
+    }
+    let second_try = if kept.repair.is_some() {
+        SecondTry::Restart
+    } else {
+        SecondTry::Afresh
+    };
+    let is_dropped = |operation| !kept.journal.keeps(operation);
+    let leftovers = EndedTry::of_run(earlier).leftovers(rows, second_try, is_dropped)?;
+    Ok(second_tries::for_second_try(leftovers, second_try))
 }
 
 fn plan_for_entity<R: ReadRows>(
@@ -184,6 +228,7 @@ fn plan_for_entity<R: ReadRows>(
         ended: Arc::clone(&earlier),
         earlier,
         kept: None,
+        leftovers: Vec::new(),
     }))
 }
 
@@ -234,7 +279,7 @@ fn keep_despite_failure<R: ReadRows>(
     let Some(data) = earlier.restart.clone() else {
         return Ok(Err(refuse(earlier, NOTHING_KEPT)));
     };
-    let operations = read_operations(rows, earlier)?;
+    let operations = EndedTry::of_run(earlier).operations(rows)?;
     let first = operations.first_dropped();
     let mut lost = operations.lost_before(first);
     let has_failed = !lost.is_empty();
@@ -253,7 +298,11 @@ fn keep_despite_failure<R: ReadRows>(
     lost.retain(|operation| !open_maps.contains(operation));
     let repair = Repair {
         refused_items: operations.refused_items(first).collect(),
-        unanswered: unanswered_steps(earlier, &data, &operations, first),
+        unanswered: if has_second_tries(rows)? {
+            Vec::new()
+        } else {
+            unanswered_steps(earlier, &data, &operations, first)
+        },
         maps,
     };
     if let Some(rejected) = check_sizes(&repair) {
@@ -333,31 +382,6 @@ fn check_sizes(repair: &Repair) -> Option<Rejected> {
         max: max as u64,
         advice: "restart from a step, or from the beginning".to_owned(),
     })
-}
-
-fn read_operations<R: ReadRows>(rows: &R, run: &FinishedRun) -> Result<EndedOperations, Fault> {
-    let mut operations = EndedOperations::default();
-    scan_journal(rows, run, &mut |row| {
-        operations.add(row);
-        if is_last_fold(run, row) {
-            operations.begin_at_fold();
-        }
-        true
-    })?;
-    if rows.partition()?.unwrap_or_default().level >= levels::RESTART_KEEPS_HANDLED_FAILURES {
-        operations.keep_handled_failures();
-    }
-    let mut children = BTreeSet::new();
-    for (operation, child) in operations.completed_children() {
-        if is_undone_child(rows, &run.id, (operation, child))? {
-            children.insert(operation);
-        }
-    }
-    let undos = run.restart.iter().flat_map(|restart| &restart.undos);
-    let pending = undos.filter(|undo| undo.attempts.is_none());
-    let pending = pending.map(|undo| undo.operation).collect();
-    operations.note_undone(&pending, &children);
-    Ok(operations)
 }
 
 /// Reads the rows that are kept, unless they are too large, or a result is missing.
@@ -520,18 +544,6 @@ fn find_undone_child<R: ReadRows>(
         }
     }
     Ok(None)
-}
-
-fn is_undone_child<R: ReadRows>(
-    rows: &R,
-    parent: &RunId,
-    (entry, id): (OperationNo, &RunId),
-) -> Result<bool, Fault> {
-    let child = rows.finished(id)?;
-    let link = child.as_ref().and_then(|child| child.parent_run.as_ref());
-    let is_same =
-        link.is_some_and(|link| link.run == *parent && link.operation == entry && !link.detached);
-    Ok(is_same && child.is_some_and(|child| matches!(child.end, End::Cancelled(_))))
 }
 
 /// Describes a step, a child run or a map without a result that is kept. Timers and waits begin again.

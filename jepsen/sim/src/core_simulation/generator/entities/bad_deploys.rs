@@ -4,6 +4,7 @@ use holdfast_scheduler::{
     entry::{ChangeDeadLetters, ClientCommand, LetterAction, OperationKind},
     ids::{BatchPlace, RunId},
     rows::TypedRows,
+    values::outgoing::RequestTry,
     values::{
         request::{Sender, SenderCall},
         run::Run,
@@ -59,6 +60,7 @@ impl Generator {
         request.sender = Some(Sender {
             run: RunId::from_stored("payroll"),
             call: SenderCall::Send,
+            this_try: RequestTry::default(),
         });
         self.apply_client_command(ClientCommand::SendRequest(request))
             .map(drop)

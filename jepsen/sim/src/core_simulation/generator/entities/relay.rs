@@ -14,6 +14,7 @@ use holdfast_scheduler::{
     entry::{ClientCommand, SettleOutgoing},
     ids::{RequestId, RunId},
     reply::Reply,
+    values::outgoing::FailureOrigin,
     values::outgoing::{OutgoingKey, OutgoingRequest},
     views,
 };
@@ -120,6 +121,7 @@ impl Generator {
                     key,
                     reply,
                     is_dead_letter,
+                    origin: FailureOrigin::Decision,
                 });
                 return self.transmit(settle, fault_percent).map(drop);
             }

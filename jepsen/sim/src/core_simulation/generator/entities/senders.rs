@@ -6,6 +6,7 @@ use holdfast_scheduler::{
     entry::{OperationKind, RequestSpec, StepSpec, Withdrawal},
     ids::{OperationNo, RunId},
     time::Millis,
+    values::outgoing::RequestTry,
     values::run::Run,
 };
 
@@ -166,5 +167,6 @@ fn spec_without_start(run: RunId) -> RequestSpec {
         send_after: None,
         permitted: Vec::new(),
         only_starts: false,
+        this_try: RequestTry::default(),
     }
 }

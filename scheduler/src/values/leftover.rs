@@ -1,0 +1,389 @@
+//! `Leftover`: an operation of an earlier try that a second try recognizes, and what it inherits from it.
+
+use bytes::Bytes;
+
+use crate::{
+    bounds,
+    entry::{Certainty, ChildSpec, Operation, OperationKind, StepSpec},
+    ids::{Digest, Name, PayloadId, RunId},
+    reply::Outcome,
+    values::{
+        child_id, ended_operations::EffectState, named_key::KeyName, outgoing::RequestTry,
+        run::KeySource,
+    },
+};
+
+/// The first byte of a payload that a codec has encoded.
+const ENCODED: u8 = 0;
+
+/// Why something is tried again, which decides how much it inherits.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum SecondTry {
+    /// The retry of a dead letter, and of the requests and children below it.
+    #[default]
+    Retry,
+    /// A person resumes a handler that was held for the mistake of another run. Its state is still the same, so it keeps
+    /// all results.
+    Resume,
+    /// A restart from what has failed. It repeats the completed work that it drops.
+    Restart,
+    /// A request or a child that such a restart tries again.
+    BelowRestart,
+    /// Any other restart, or the next attempt of a child. Only key names count.
+    Afresh,
+}
+
+impl SecondTry {
+    /// Whether a person decides about an operation that has the name of a leftover, but not its input.
+    pub fn asks(self) -> bool {
+        matches!(self, Self::Retry | Self::Resume)
+    }
+
+    /// What a request or a child of this try is for the run that gets it.
+    #[must_use]
+    pub fn below(self) -> Self {
+        if self.asks() {
+            Self::Retry
+        } else {
+            Self::BelowRestart
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SignatureKind {
+    Step,
+    Map,
+    Request,
+    Send,
+    Child,
+    Detached,
+}
+
+/// What an operation is recognized by.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Signature {
+    pub kind: SignatureKind,
+    /// That of the step, or the workflow of a child.
+    pub name: Name,
+    /// The receiver of a request, or the ID that the function has chosen for a child.
+    pub target: Option<RunId>,
+    pub key_name: Option<String>,
+    /// Set for an inline step whose input does not tell it apart: how often the function has used its name before.
+    pub position: Option<u32>,
+    pub is_at_most_once: bool,
+    /// That of the operation. A codec masks it by the position, so it is equal only at the same one.
+    pub digest: Digest,
+    /// The digest of the bytes of the input. A codec writes equal values alike, as long as its key stays.
+    pub input_digest: KeyName,
+    /// For people. It is empty if it is too large.
+    pub input: Bytes,
+}
+
+/// What a second try gets in place of a key, an ID or a run of its own.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Inheritance {
+    Key(KeySource),
+    Items(Vec<ItemKeys>),
+    Request {
+        key: KeySource,
+        last: RequestTry,
+    },
+    Child(RunId),
+    /// A person has said that this call is new, or an inline step has claimed the leftover at this position.
+    Nothing,
+    /// What the earlier try has done is not known any more, so any call may repeat it.
+    Unknown,
+}
+
+/// The keys of the items of a map from `first` to the one before `end`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ItemKeys {
+    pub first: u32,
+    pub end: u32,
+    pub state: EffectState,
+    /// That of the map that had them first. In a handler, only its round counts.
+    pub source: KeySource,
+    /// How often the handler had called a map over this step before that one.
+    pub call: u32,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Leftover {
+    pub call: Signature,
+    pub state: EffectState,
+    /// Whether it may have changed something. A step that has never read its key may only have read something.
+    pub has_effect: bool,
+    /// Set if the second try takes it, and executes nothing.
+    pub outcome: Option<Outcome>,
+    pub inheritance: Inheritance,
+    pub second_try: SecondTry,
+}
+
+/// What happens when a second try requests a leftover again, as people are told beforehand.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Continuation {
+    TakesResult,
+    KeepsKey,
+    IsTriedAgain,
+    Pauses,
+}
+
+impl Signature {
+    /// `None` for an operation without effects outside of its run.
+    pub fn of(operation: &Operation, run: &RunId) -> Option<Self> {
+        let call = match &operation.kind {
+            OperationKind::Step(spec) => Self::of_step(spec, operation),
+            OperationKind::Map(spec) => Self {
+                kind: SignatureKind::Map,
+                // The journal has only the first item, which does not stand for the others.
+                input_digest: KeyName::of(&[&operation.digest.0.to_be_bytes()]),
+                ..Self::of_step(&spec.step, operation)
+            },
+            OperationKind::Child(spec) => Self::of_child(spec, operation, run),
+            OperationKind::Timer(_)
+            | OperationKind::Wait { .. }
+            | OperationKind::Receive { .. }
+            | OperationKind::Reply { .. }
+            | OperationKind::Emit { .. }
+            | OperationKind::Record(_)
+            | OperationKind::Publish { .. }
+            | OperationKind::SetAttribute { .. }
+            | OperationKind::Withdraw(_)
+            | OperationKind::UndoTo(_)
+            | OperationKind::Fold(_)
+            | OperationKind::Handle(_)
+            | OperationKind::Commit(_)
+            | OperationKind::Complete(_)
+            | OperationKind::Fail { .. } => return None,
+        };
+        Some(call)
+    }
+
+    pub fn new(kind: SignatureKind, name: Name, digest: Digest, input: &Bytes) -> Self {
+        let is_shown =
+            input.len() <= bounds::LEFTOVER_INPUT_BYTES_MAX && PayloadId::parse(input).is_none();
+        Self {
+            kind,
+            name,
+            target: None,
+            key_name: None,
+            position: None,
+            is_at_most_once: false,
+            digest,
+            input_digest: KeyName::of(&[input]),
+            input: if is_shown {
+                input.clone()
+            } else {
+                Bytes::new()
+            },
+        }
+    }
+
+    fn of_step(spec: &StepSpec, operation: &Operation) -> Self {
+        let kind = match &spec.request {
+            None => SignatureKind::Step,
+            Some(request) if request.send_after.is_some() => SignatureKind::Send,
+            Some(_) => SignatureKind::Request,
+        };
+        let may_lack_input = spec.input == b"null"[..] || spec.input.first() == Some(&ENCODED);
+        Self {
+            target: spec.request.as_ref().map(|request| request.run.clone()),
+            key_name: spec.key_name.clone(),
+            is_at_most_once: spec.certainty == Certainty::AtMostOnce,
+            position: (spec.inline && may_lack_input).then_some(operation.key.occurrence),
+            ..Self::new(kind, spec.step.clone(), operation.digest, &spec.input)
+        }
+    }
+
+    fn of_child(spec: &ChildSpec, operation: &Operation, parent: &RunId) -> Self {
+        let kind = if spec.detached {
+            SignatureKind::Detached
+        } else {
+            SignatureKind::Child
+        };
+        Self {
+            target: child_id::chosen(parent, spec),
+            ..Self::new(kind, spec.workflow.clone(), operation.digest, &spec.input)
+        }
+    }
+
+    /// Whether a second try that makes this call repeats the earlier one, which has the same name.
+    pub fn repeats(&self, earlier: &Self) -> bool {
+        let has_same_target = self.target == earlier.target;
+        if self.kind != earlier.kind {
+            return false;
+        }
+        if self.key_name.is_some() && earlier.key_name.is_some() {
+            return self.key_name == earlier.key_name && has_same_target;
+        }
+        let has_same_position = self
+            .position
+            .zip(earlier.position)
+            .is_none_or(|(a, b)| a == b);
+        has_same_target && has_same_position && self.has_input_of(earlier)
+    }
+
+    pub fn has_input_of(&self, earlier: &Self) -> bool {
+        self.digest == earlier.digest || self.input_digest == earlier.input_digest
+    }
+
+    /// Whether this call could repeat the earlier one although it differs, for example by a timestamp.
+    pub fn may_repeat(&self, earlier: &Self) -> bool {
+        let are_both_named = self.key_name.is_some() && earlier.key_name.is_some();
+        self.is_child() == earlier.is_child() && !are_both_named
+    }
+
+    pub fn is_child(&self) -> bool {
+        matches!(self.kind, SignatureKind::Child | SignatureKind::Detached)
+    }
+
+    /// Stored texts contain these words.
+    pub fn describe(&self) -> String {
+        let name = &self.name;
+        match (self.kind, &self.target) {
+            (SignatureKind::Step, _) => format!("step {name}"),
+            (SignatureKind::Map, _) => format!("the map over step {name}"),
+            (SignatureKind::Request | SignatureKind::Send, target) => {
+                let name = name.as_str().trim_start_matches("request.");
+                let target = target.as_ref().map_or("another run", RunId::as_str);
+                format!("request {name} to {target}")
+            }
+            (SignatureKind::Child, _) => format!("a child run of {name}"),
+            (SignatureKind::Detached, _) => format!("a detached run of {name}"),
+        }
+    }
+}
+
+impl Leftover {
+    /// Stands in for a call that a second try needs to know nothing about.
+    pub fn nothing(call: Signature) -> Self {
+        Self {
+            call,
+            state: EffectState::Undone,
+            has_effect: false,
+            outcome: None,
+            inheritance: Inheritance::Nothing,
+            second_try: SecondTry::Retry,
+        }
+    }
+
+    /// It has the empty name, which no call has.
+    pub fn unknown() -> Self {
+        let call = Signature::new(
+            SignatureKind::Step,
+            Self::any_name(),
+            Digest(0),
+            &Bytes::new(),
+        );
+        Self {
+            state: EffectState::Unclear,
+            has_effect: true,
+            inheritance: Inheritance::Unknown,
+            ..Self::nothing(call)
+        }
+    }
+
+    pub fn any_name() -> Name {
+        Name::from_stored("")
+    }
+
+    /// Stays in place of an inline step with an effect, so that later calls with its name still get their warning.
+    pub fn claimed(call: Signature) -> Self {
+        Self {
+            state: EffectState::Done,
+            ..Self::nothing(call)
+        }
+    }
+
+    pub fn is_claimed(&self) -> bool {
+        self.inheritance == Inheritance::Nothing && self.state == EffectState::Done
+    }
+
+    /// Whether it has happened, or may have.
+    pub fn may_stand(&self) -> bool {
+        self.has_effect && matches!(self.state, EffectState::Done | EffectState::Unclear)
+    }
+
+    pub fn key(&self) -> Option<&KeySource> {
+        match &self.inheritance {
+            Inheritance::Key(key) | Inheritance::Request { key, .. } => Some(key),
+            Inheritance::Items(_)
+            | Inheritance::Child(_)
+            | Inheritance::Nothing
+            | Inheritance::Unknown => None,
+        }
+    }
+
+    pub fn child(&self) -> Option<&RunId> {
+        let Inheritance::Child(id) = &self.inheritance else {
+            return None;
+        };
+        Some(id)
+    }
+
+    pub fn describe(&self) -> String {
+        match (self.child(), self.call.kind) {
+            (Some(id), SignatureKind::Detached) => format!("detached run {id}"),
+            (Some(id), _) => format!("child run {id}"),
+            (None, _) if self.inheritance == Inheritance::Unknown => {
+                "what an earlier try has done, which is not known any more".to_owned()
+            }
+            (None, _) => self.call.describe(),
+        }
+    }
+
+    pub fn continuation(&self) -> Continuation {
+        match &self.inheritance {
+            _ if self.outcome.is_some() => Continuation::TakesResult,
+            Inheritance::Request { .. } | Inheritance::Child(_) => Continuation::IsTriedAgain,
+            Inheritance::Key(_) if self.call.is_at_most_once && self.may_stand() => {
+                Continuation::Pauses
+            }
+            Inheritance::Unknown => Continuation::Pauses,
+            Inheritance::Key(_) | Inheritance::Items(_) | Inheritance::Nothing => {
+                Continuation::KeepsKey
+            }
+        }
+    }
+
+    /// What a second try of this kind inherits of it. This is the table of `docs/operate/second-tries.md`.
+    pub fn for_second_try(mut self, second_try: SecondTry) -> Option<Self> {
+        let is_named = self.call.key_name.is_some();
+        let is_restart = second_try == SecondTry::Restart;
+        let is_kept = match &mut self.inheritance {
+            Inheritance::Nothing => false,
+            _ if second_try.asks() => true,
+            Inheritance::Unknown => false,
+            // Its service would answer the same key with the same error.
+            Inheritance::Key(_) if self.state == EffectState::Failed => false,
+            _ if is_named => true,
+            _ if second_try == SecondTry::Afresh => false,
+            _ if is_restart && self.state == EffectState::Done => false,
+            Inheritance::Items(items) => {
+                items.retain(|items| match items.state {
+                    EffectState::Done => !is_restart,
+                    EffectState::Unclear => true,
+                    EffectState::Failed | EffectState::Undone => false,
+                });
+                !items.is_empty()
+            }
+            Inheritance::Key(_) | Inheritance::Request { .. } | Inheritance::Child(_) => true,
+        };
+        if is_restart && !is_named {
+            self.outcome = None; // a restart repeats also the failures that the function has caught
+        }
+        self.second_try = second_try;
+        is_kept.then_some(self)
+    }
+
+    /// The size that counts towards `LEFTOVER_BYTES_MAX`.
+    pub fn bytes(&self) -> usize {
+        let outcome = match &self.outcome {
+            Some(Outcome::Done(output)) => output.len(),
+            Some(Outcome::Failed { message, .. }) => message.len(),
+            Some(_) | None => 0,
+        };
+        self.call.input.len() + outcome
+    }
+}
