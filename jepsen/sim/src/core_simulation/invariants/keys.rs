@@ -121,7 +121,7 @@ impl InvariantChecker {
         id: &RunId,
         operation: &Operation,
         step: &StepSpec,
-        source: Option<KeySource>,
+        source: Option<&KeySource>,
     ) -> Result<(), Violation> {
         let request = self
             .entities
@@ -145,7 +145,7 @@ impl InvariantChecker {
         &mut self,
         id: &RunId,
         number: OperationNo,
-        source: KeySource,
+        source: &KeySource,
     ) -> Result<(), Violation> {
         if let Some(step) = self.runs[id].operations[&number].step().cloned()
             && let Some(call) = Call::named(&step)
@@ -156,7 +156,7 @@ impl InvariantChecker {
         Ok(())
     }
 
-    fn set_key(&mut self, id: &RunId, number: OperationNo, source: KeySource) {
+    fn set_key(&mut self, id: &RunId, number: OperationNo, source: &KeySource) {
         if let Some(operation) = self
             .runs
             .get_mut(id)
@@ -188,7 +188,7 @@ impl InvariantChecker {
         id: &RunId,
         step: &StepSpec,
         call: Call,
-        source: KeySource,
+        source: &KeySource,
     ) -> Result<(), Violation> {
         let effect = (step.step.clone(), call);
         let Some(key) = source.named else {

@@ -70,7 +70,7 @@ impl InvariantChecker {
                     let key = if leaves(id, step) {
                         let sent = self.check_sent(id, step, rows.next())?;
                         sent.operation = is_awaited(step).then_some((generation, number));
-                        Some(sent.request.source)
+                        Some(sent.request.source.clone())
                     } else {
                         let run = self
                             .open_runs
@@ -78,18 +78,19 @@ impl InvariantChecker {
                             .filter(|run| run.step(number).is_some() || run.undo(number).is_some());
                         run.map(|run| run.key_source(number))
                     };
-                    self.check_key_of_step(id, operation, step, key)?;
+                    self.check_key_of_step(id, operation, step, key.as_ref())?;
                 }
                 let commit = entry.sent_commit(row, operation);
                 for request in commit.iter().flat_map(|commit| &commit.requests) {
                     for (position, step) in request.sends.iter().enumerate() {
-                        let key = self.check_sent(id, step, rows.next())?.request.source;
+                        let sent = self.check_sent(id, step, rows.next())?;
+                        let key = sent.request.source.clone();
                         let earlier = request.sends[..position].iter();
                         let count = earlier.filter(|earlier| earlier.step == step.step).count();
                         let call = Call::named(step)
                             .unwrap_or_else(|| Call::Send(request.id.clone(), count));
                         self.note_withdrawn_keys(id, &call, step);
-                        self.check_key(id, step, call, key)?;
+                        self.check_key(id, step, call, &key)?;
                         self.reached.push(Milestone::HandlerSent);
                     }
                 }
@@ -181,8 +182,8 @@ impl InvariantChecker {
             let description = format!("{sent:?} has neither an outcome nor a new ID");
             return Err(Violation::new("outgoing", description));
         };
-        self.check_replaced_key(&request.sender, number, request.source)?;
-        sent.request.source = request.source;
+        self.check_replaced_key(&request.sender, number, &request.source)?;
+        sent.request.source = request.source.clone();
         self.outgoing.in_flight.insert(key, sent);
         self.reached.push(Milestone::SentAgainAfterRestart);
         Ok(())

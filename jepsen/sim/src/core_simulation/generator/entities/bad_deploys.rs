@@ -4,8 +4,8 @@ use holdfast_scheduler::{
     entry::{ChangeDeadLetters, ClientCommand, LetterAction, OperationKind},
     ids::{BatchPlace, RunId},
     rows::TypedRows,
-    values::outgoing::RequestTry,
     values::{
+        outgoing::RequestTry,
         request::{Sender, SenderCall},
         run::Run,
     },

@@ -14,7 +14,6 @@ use holdfast_scheduler::{
     entry::{ClientCommand, SettleOutgoing},
     ids::{RequestId, RunId},
     reply::Reply,
-    values::outgoing::FailureOrigin,
     values::outgoing::{OutgoingKey, OutgoingRequest},
     views,
 };
@@ -114,14 +113,14 @@ impl Generator {
                     self.transmit(ClientCommand::WithdrawRequest(withdrawal), fault_percent)?;
                 relay::after_withdrawal(self.answer(reply, &run, &id), planned)
             }
-            Next::Settle(reply) => {
+            Next::Settle(reply, origin) => {
                 let sender = request.sender.clone();
                 let settle = ClientCommand::SettleOutgoing(SettleOutgoing {
                     sender,
                     key,
                     reply,
                     is_dead_letter,
-                    origin: FailureOrigin::Decision,
+                    origin,
                 });
                 return self.transmit(settle, fault_percent).map(drop);
             }

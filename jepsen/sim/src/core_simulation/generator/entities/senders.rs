@@ -6,8 +6,7 @@ use holdfast_scheduler::{
     entry::{OperationKind, RequestSpec, StepSpec, Withdrawal},
     ids::{OperationNo, RunId},
     time::Millis,
-    values::outgoing::RequestTry,
-    values::run::Run,
+    values::{outgoing::RequestTry, run::Run},
 };
 
 use super::{Generator, accounts, name, payload};
