@@ -11,6 +11,7 @@ pub mod entities;
 mod failure;
 pub mod format;
 pub mod journal;
+pub mod leftovers;
 pub mod limits;
 pub mod payload;
 pub mod requests;

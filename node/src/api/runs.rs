@@ -23,7 +23,7 @@ use tonic::{Request, Response, Status};
 use holdfast_codec::wire;
 use holdfast_proto::{trace::TRACEPARENT, v1};
 use holdfast_scheduler::{
-    entry::{ClientCommand, RunAction},
+    entry::{Choice, ClientCommand, RunAction},
     explain, levels,
     reply::Reply,
     steps,
@@ -65,8 +65,27 @@ impl RunsApi {
     ) -> Result<Response<v1::ChangeReply>, Status> {
         let call = Call::new(request);
         let change = wire::change(call.message.clone()).map_err(status::bad_request)?;
+        if let Some(choice) = change.choice
+            && action != RunAction::Resume
+        {
+            let field = match choice {
+                Choice::SameAs(_) => "same_as",
+                Choice::New => "as_new",
+            };
+            return Err(status::invalid(field, "only a resume takes this field"));
+        }
         let partition = self.0.partition_of(&change.run)?;
         self.0.verify_run(&partition, &change.run).await?;
+        if change.choice.is_some() {
+            // An older release would resume the run, and ignore the choice.
+            self.0
+                .verify_level(
+                    &partition,
+                    levels::SECOND_TRIES,
+                    "a resume with a choice needs",
+                )
+                .await?;
+        }
         if action.level() > levels::FIRST {
             let what = format!("`run {}` needs", action.name());
             self.0

@@ -3,10 +3,10 @@
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::{format, payload::Payload};
+use super::{format, leftovers::Leftover, payload::Payload};
 use crate::v1;
 
-/// A request that an entity has refused, and keeps until it is retried or discarded.
+/// A request that an entity has refused, or has sent in vain. The entity keeps it until it is retried or discarded.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct DeadLetter {
     /// ID of the entity.
@@ -20,8 +20,10 @@ pub struct DeadLetter {
     input: Payload,
     /// The run that has sent it. `null` for a client.
     sender: Option<String>,
+    /// The run that has not taken it, if the entity has sent it. A retry sends it there again. `null` if the entity has refused it.
+    target_run_id: Option<String>,
     workflow: String,
-    /// The version that has refused it.
+    /// The version that has refused or sent it.
     version: u32,
     code: String,
     message: String,
@@ -39,6 +41,8 @@ pub struct DeadLetter {
     automatic_retry: bool,
     /// What its handler has done, and no undo has taken back.
     lasting_steps: Vec<String>,
+    /// Up to 20 operations that a retry inherits. It repeats everything else.
+    leftovers: Vec<Leftover>,
 }
 
 /// What a run has dropped for one cause, or keeps as dead letters.
@@ -79,6 +83,7 @@ impl From<v1::DeadLetter> for DeadLetter {
             name: letter.name,
             input: Payload::from_stored(&letter.input),
             sender: format::optional_text(letter.sender_run_id),
+            target_run_id: format::optional_text(letter.target_run_id),
             workflow: letter.workflow,
             version: letter.version,
             code,
@@ -90,6 +95,7 @@ impl From<v1::DeadLetter> for DeadLetter {
             mistake: letter.mistake,
             automatic_retry: letter.automatic_retry,
             lasting_steps: letter.lasting_steps,
+            leftovers: letter.leftovers.into_iter().map(Into::into).collect(),
         }
     }
 }

@@ -28,6 +28,8 @@ pub struct RequestStatus {
     pub refusal: Option<Refusal>,
     /// Whether the refused request is kept. A retry can then still change its outcome.
     pub dead_letter: bool,
+    /// Whether the request was refused because a program is wrong, and not by the decision of a handler or a person.
+    pub mistake: bool,
     /// How the run has ended, if that has left the request without a reply.
     pub run_status: Option<Status>,
     /// What the run waits for, while the request has no outcome.
@@ -122,6 +124,7 @@ impl From<v1::RequestStatus> for RequestStatus {
             explanation: format::optional_text(status.explanation),
             generation: status.generation,
             dead_letter: status.dead_letter,
+            mistake: status.mistake,
             stream_position: status.stream_position,
         }
     }

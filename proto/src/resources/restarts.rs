@@ -3,13 +3,16 @@
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::format;
+use super::{format, leftovers::Leftover};
 use crate::v1;
 
 /// What happens again if a run is restarted.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct RestartPreview {
+    /// The calls that the workflow makes again. They run with new idempotency keys, unless they are among the `leftovers`.
     repeated: Vec<RepeatedEffect>,
+    /// Up to 20 of these calls that inherit from the earlier generation if they have the same input or key name. With another input they get a new key, although the old effect may stand.
+    leftovers: Vec<Leftover>,
     /// Up to 10 child runs that do not run again, because they were repaired, or are detached and still open.
     kept_child_runs: Vec<String>,
     /// Up to 10 child runs that cannot start again, because they are still open.
@@ -37,13 +40,13 @@ pub struct RepeatedEffect {
     failed_items: Vec<u32>,
 }
 
-/// What is known about an effect that happens again.
+/// What is known about the effect of an earlier call.
 #[derive(Debug, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum EffectState {
-    /// It has happened, and happens a second time.
+    /// It has happened.
     Done,
-    /// It may have happened, because there was no clear answer. A restart from the failure keeps its idempotency key.
+    /// It may have happened, because there was no clear answer.
     Unclear,
     /// It has failed for good.
     Failed,
@@ -51,15 +54,21 @@ pub enum EffectState {
     Undone,
 }
 
+impl From<v1::EffectState> for EffectState {
+    fn from(state: v1::EffectState) -> Self {
+        match state {
+            v1::EffectState::Done => Self::Done,
+            v1::EffectState::Unclear | v1::EffectState::Unspecified => Self::Unclear,
+            v1::EffectState::Failed => Self::Failed,
+            v1::EffectState::Undone => Self::Undone,
+        }
+    }
+}
+
 impl From<v1::RepeatedEffect> for RepeatedEffect {
     fn from(effect: v1::RepeatedEffect) -> Self {
         Self {
-            state: match effect.state() {
-                v1::EffectState::Done => EffectState::Done,
-                v1::EffectState::Unclear | v1::EffectState::Unspecified => EffectState::Unclear,
-                v1::EffectState::Failed => EffectState::Failed,
-                v1::EffectState::Undone => EffectState::Undone,
-            },
+            state: effect.state().into(),
             name: effect.name,
             entry: effect.entry,
             count: effect.count,
@@ -73,6 +82,7 @@ impl From<v1::RestartPreview> for RestartPreview {
     fn from(preview: v1::RestartPreview) -> Self {
         Self {
             repeated: preview.repeated.into_iter().map(Into::into).collect(),
+            leftovers: preview.leftovers.into_iter().map(Into::into).collect(),
             kept_child_runs: preview.kept_child_runs,
             open_child_runs: preview.open_child_runs,
             incomplete: preview.incomplete,

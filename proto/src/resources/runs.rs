@@ -10,6 +10,7 @@ use super::{
     entities::Entity,
     failure::{details_of, text_of},
     format,
+    leftovers::{Leftover, UnmatchedCall},
     payload::Payload,
     requests::OpenRequests,
     start_overlap::StartOverlap,
@@ -203,6 +204,10 @@ pub struct Run {
     losses: Vec<Loss>,
     /// The next 20 requests for later that it has sent, or will get.
     delayed_requests: Vec<DelayedRequest>,
+    /// Up to 20 operations of earlier tries that this one has not requested again. With `unmatched`, those that this call may repeat. Only in the response of `GET /runs/{id}`.
+    leftovers: Vec<Leftover>,
+    /// The call for which a second try is paused. Resume the run with `same_as` or `as_new`. Only in the response of `GET /runs/{id}`.
+    unmatched: Option<UnmatchedCall>,
     /// Open steps, timers and waits.
     open: Vec<OpenStep>,
     /// Undos that have to run before the run ends.
@@ -263,6 +268,8 @@ impl From<v1::RunDescription> for Run {
             unread_signals: run.unread_signals,
             losses: run.losses.into_iter().map(Into::into).collect(),
             delayed_requests: run.delayed_requests.into_iter().map(Into::into).collect(),
+            leftovers: run.leftovers.into_iter().map(Into::into).collect(),
+            unmatched: run.unmatched.map(Into::into),
             open_requests: run.open_requests.into_iter().map(Into::into).collect(),
             open: run.open.into_iter().map(OpenStep::from).collect(),
             undos: run.undos.into_iter().map(OwedUndo::from).collect(),

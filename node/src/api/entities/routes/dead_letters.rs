@@ -112,7 +112,7 @@ pub struct DeadLettersChanged {
     next_page_token: Option<String>,
 }
 
-/// Queue dead letters again, with their IDs. A cause selects only those that workflows have sent.
+/// Queue dead letters again, with their IDs, or send them again if they have a `target_run_id`. A cause selects only those that workflows have sent.
 #[utoipa::path(
     post, path = "/dead-letters/retry", tag = "entities", request_body = ChangeDeadLettersRequest,
     responses(
