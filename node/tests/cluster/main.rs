@@ -24,6 +24,7 @@ mod run_order;
 mod runs;
 mod s3;
 mod schedules;
+mod second_tries;
 mod shorter_terms;
 mod streams;
 mod waits;
