@@ -74,6 +74,7 @@ from ._results import (
     ItemCounts,
     ItemOutcomes,
     JournalRow,
+    Leftover,
     Loss,
     OpenRequests,
     OpenStep,
@@ -95,6 +96,7 @@ from ._results import (
     StreamBatch,
     StreamInfo,
     StreamToken,
+    UnmatchedCall,
 )
 from ._step.attempt import Attempt
 from ._time import Duration
@@ -152,6 +154,7 @@ __all__ = [
     "ItemOptions",
     "ItemOutcomes",
     "JournalRow",
+    "Leftover",
     "Limit",
     "Loss",
     "Mark",
@@ -208,6 +211,7 @@ __all__ = [
     "TroubleNotice",
     "TryAgain",
     "Undo",
+    "UnmatchedCall",
     "View",
     "WaitFailed",
     "WaitOptions",

@@ -126,7 +126,7 @@ class StepOptions(MapOptions, total=False):
         queue: The queue whose workers execute the step. By default it is that of the workflow.
         movable: If the worker of its run has no room for it, another worker of the same queue may execute it.
         at_most_once: If its worker dies, the step is not repeated. The run pauses until a person decides. After an
-            error, `retry` decides, so set that too.
+            error, `retry` decides, so set that too. The retry of a dead letter takes the output of a completed one.
     """
 
     heartbeat: Duration
@@ -203,7 +203,8 @@ class ChildOptions(DetachOptions, total=False):
     Attributes:
         id: The ID of the child run. By default it is derived from that of this run.
         timeout: How long the child run may take.
-        retry: The policy by which a failed child run is started again. By default it is not retried.
+        retry: The policy by which a failed child run is started again. By default it is not retried. Each attempt has
+            new idempotency keys, except for steps with a `key_name` that may have happened and were not undone.
     """
 
     retry: Retry | None
@@ -397,6 +398,16 @@ def check_batch_filter(filters: RunFilter) -> None:
     if len(empty) == len(filters):
         raise ValueError(f"{problem}, so it would select all runs; pass no filter if you mean them")
     warn_once("%s, so only the other filters select its runs", problem)
+
+
+def choice_for_host(same_as: int | None, *, as_new: bool) -> wire.ResumeChoice | None:
+    if same_as is None:
+        return {"new": {}} if as_new else None
+    if as_new:
+        raise ValueError("resume takes either same_as or as_new")
+    if type(same_as) is not int or same_as < 1:
+        raise ValueError(f"same_as is {same_as!r}, and has to be the number of a leftover, which is at least 1")
+    return {"same_as": {"leftover": same_as}}
 
 
 def restart_for_host(step: str | None, *, from_failure: bool) -> wire.Restart:

@@ -319,8 +319,39 @@ class OpenRequests(Resource):
     received: int
 
 
+class Leftover(Resource):
+    """An operation of an earlier try. A second try recognizes it by its key name, or by its name and its input.
+
+    Attributes:
+        number: The number that `Run.resume` takes as `same_as`.
+        operation: What it is, such as "step wire" or "request pay to account-ada".
+        state: What is known about its effect.
+        inheritance: What the same call gets in the second try: the earlier "result", the "same_key", a "second_try"
+            of the request or the child run, or a "pause" until a person decides.
+        input: Its input, as plain JSON. It is None if it has more than 4 KiB, and in the preview of a restart.
+    """
+
+    number: int
+    operation: str
+    state: Literal["done", "unclear", "failed", "undone"]
+    inheritance: Literal["result", "same_key", "second_try", "pause"]
+    input: Any
+
+
+class UnmatchedCall(Resource):
+    """A call of a second try that has the name of a `Leftover`, but another input.
+
+    Attributes:
+        operation: What it is, such as "step wire".
+        input: Its input, as plain JSON. It is None if it has more than 4 KiB.
+    """
+
+    operation: str
+    input: Any
+
+
 class DeadLetter(Resource):
-    """A request that an entity has refused, and keeps until it is retried or discarded.
+    """A request that an entity has refused or could not deliver, and keeps until it is retried or discarded.
 
     Attributes:
         id: The ID of the request.
@@ -331,6 +362,9 @@ class DeadLetter(Resource):
         mistake: Whether a program is wrong. Otherwise a handler or a person has refused it.
         automatic_retry: Whether it is retried without a person once the code changes.
         lasting_steps: What its handler has done, and no undo has taken back.
+        leftovers: Up to 20 operations that a retry inherits. It repeats everything else.
+        target_run_id: The run that has not taken what a handler has sent or started. A retry sends it again. It is
+            None if the entity has refused the request.
     """
 
     run_id: str
@@ -349,6 +383,8 @@ class DeadLetter(Resource):
     mistake: bool
     automatic_retry: bool
     lasting_steps: list[str]
+    leftovers: list[Leftover]
+    target_run_id: str | None
 
 
 class Loss(Resource):
@@ -415,6 +451,9 @@ class RunDescription(_RunFields):
         open_requests: The requests that have no outcome yet, for at most 16 names.
         losses: What it has dropped or keeps as dead letters, the newest first.
         delayed_requests: The next 20 requests for later that it has sent, or will get.
+        leftovers: Up to 20 operations of earlier tries that this one has not repeated yet. With `unmatched`, they are
+            those that this call may repeat.
+        unmatched: The call for which a second try is paused. `Run.resume` then needs `same_as` or `as_new`.
         earlier_generation: The generation before the last restart, if it can still be read.
         crashes: The number of workers that have crashed while they executed the run, since its last progress.
         worker: The name of the worker that executes the workflow function.
@@ -440,6 +479,8 @@ class RunDescription(_RunFields):
     open_requests: list[OpenRequests]
     losses: list[Loss]
     delayed_requests: list[DelayedRequest]
+    leftovers: list[Leftover]
+    unmatched: UnmatchedCall | None
     has_failed_attempts: bool
     earlier_generation: int | None
     journal_rows: int
@@ -586,6 +627,7 @@ class RequestStatus(Resource):
         state: Only "queued" and "received" can still change, and the refusal of a dead letter.
         reply: The reply, as plain JSON.
         dead_letter: Whether the refused request is kept for a retry.
+        mistake: Whether it was refused because a program is wrong, and not by a handler or a person.
         run_status: How the run has ended, if that has left the request without a reply.
         explanation: What the run waits for, while the request has no outcome.
         generation: The generation of the run that has got the request.
@@ -599,6 +641,7 @@ class RequestStatus(Resource):
     reply: Any
     refusal: Refusal | None
     dead_letter: bool
+    mistake: bool
     run_status: Status | None
     explanation: str | None
     generation: int
@@ -741,6 +784,8 @@ class RestartPreview(Resource):
         kept_child_runs: Up to ten child runs that do not run again, because they were repaired, or are detached and
             still open.
         open_child_runs: Up to ten child runs that cannot start again, because they are still open.
+        leftovers: Up to 20 operations that inherit from the earlier generation if they have the same input or key name.
+            With another input they get a new idempotency key, although the old effect may stand.
         incomplete: Whether parts of the journal are deleted, so that other effects may happen again as well.
         earlier_version: The version of the workflow that the run had.
         version: The version that it gets.
@@ -749,6 +794,7 @@ class RestartPreview(Resource):
     repeated: list[RepeatedEffect]
     kept_child_runs: list[str]
     open_child_runs: list[str]
+    leftovers: list[Leftover]
     incomplete: bool
     earlier_version: int
     version: int

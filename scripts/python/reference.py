@@ -93,7 +93,7 @@ TOPICS = [
         'the fields as typed attributes: `summary.started` is a `datetime`, and `summary["started"]` is a string.',
         "Status Explanation StreamBatch StreamToken StreamInfo RequestStatus Refusal OpenRequests "
         "RunSummary RunError RunDescription EntityDescription Failure OpenStep ItemCounts OwedUndo RunWarning "
-        "DeadLetter Loss DelayedRequest "
+        "DeadLetter Leftover UnmatchedCall Loss DelayedRequest "
         "GivenAnswer AuditRecord FailedAttempt JournalRow Intent Outcome ItemOutcomes Question RestartPreview "
         "RepeatedEffect StartOverlap ScheduleDescription PastTime BackfillPreview ExistingRun",
     ),

@@ -74,7 +74,7 @@ export interface StepOptions extends AttemptOptions {
   movable?: boolean | undefined;
   /**
    * If its worker dies, the step is not repeated. The run pauses until a person decides. After an error, `retry` decides,
-   * so set that too.
+   * so set that too. The retry of a dead letter takes the output of a completed one.
    */
   atMostOnce?: boolean | undefined;
 }
@@ -146,7 +146,10 @@ export interface DetachOptions {
 
 /** The options of {@link Cx.child}. */
 export interface ChildOptions extends DetachOptions {
-  /** The policy by which a failed child run is started again. By default it is not retried. */
+  /**
+   * The policy by which a failed child run is started again. By default it is not retried. Each attempt has new
+   * idempotency keys, except for steps with a `keyName` that may have happened and were not undone.
+   */
   retry?: Retry | undefined;
 }
 

@@ -19,8 +19,8 @@ use super::{
     values::{Ms, Payload, With},
 };
 use crate::{
-    Attribute, Batch, Client, ClientError, Each, Ended, Resolve, RestartFrom, Run, Runs, Schedule,
-    Settle, Start, StartOverlap, Status, Waits, codec, wire as v1,
+    Attribute, Batch, Choice, Client, ClientError, Each, Ended, Resolve, RestartFrom, Run, Runs,
+    Schedule, Settle, Start, StartOverlap, Status, Waits, codec, wire as v1,
 };
 
 #[derive(Deserialize)]
@@ -151,6 +151,23 @@ pub(super) struct Restart {
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub(super) enum ResumeChoice {
+    SameAs { leftover: u32 },
+    New {},
+}
+
+impl From<ResumeChoice> for Choice {
+    fn from(choice: ResumeChoice) -> Self {
+        match choice {
+            ResumeChoice::SameAs { leftover } => Self::SameAs(leftover),
+            ResumeChoice::New {} => Self::New,
+        }
+    }
+}
+
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(super) enum RunCall {
     Result {
         timeout_ms: Option<Ms>,
@@ -218,6 +235,10 @@ pub(super) enum RunCall {
         reason: String,
     },
     Resume {
+        reason: String,
+    },
+    ResumeWith {
+        choice: ResumeChoice,
         reason: String,
     },
     Delete {
@@ -450,6 +471,7 @@ impl RunCall {
             Self::Terminate { reason } => run.terminate(&reason).await?,
             Self::Pause { reason } => run.pause(&reason).await?,
             Self::Resume { reason } => run.resume_because(&reason).await?,
+            Self::ResumeWith { choice, reason } => run.resume_with(choice.into(), &reason).await?,
             Self::Delete { reason } => run.delete(&reason).await?,
             Self::Retry { step } => run.retry(step.as_deref()).await?,
             Self::Restart(restart) => Status::of(run.restart_at(restart.point()).await?.1.status()),

@@ -23,6 +23,7 @@ from .._options import (
     ScheduleChanges,
     StartOptions,
     check_batch_filter,
+    choice_for_host,
     filter_for_host,
     options_for_host,
     restart_for_host,
@@ -617,11 +618,14 @@ class _AsyncChanges(Generic[Out]):
         return await self._change({"retry": {"step": step}})
 
     async def restart(self, step: str | None = None, *, from_failure: bool = False) -> Out:
-        """Restarts a run that has ended. By default it starts from the beginning, so all steps are executed again.
+        """Restarts a run that has ended. By default it starts from the beginning, and repeats all effects.
+
+        Completed work that the restart drops happens again with new idempotency keys, unless it has a `key_name`.
 
         Args:
             step: Restarts from the step with this name, and keeps the results before it.
-            from_failure: Repeats only what has failed, and keeps the other results.
+            from_failure: Repeats only what has failed, and keeps the other results. A step that may have happened
+                keeps its idempotency key if it has the same input.
         """
         return await self._change({"restart": restart_for_host(step, from_failure=from_failure)})
 
@@ -802,6 +806,33 @@ class AsyncRun(_AsyncChanges[Status], AsyncStreamMethods, AsyncRequestMethods, G
         """
         return RestartPreview(await self._ask({"preview_restart": restart_for_host(step, from_failure=from_failure)}))
 
+    async def resume(self, reason: str = "", *, same_as: int | None = None, as_new: bool = False) -> Status:
+        """Resumes the run if it is paused or quarantined.
+
+        The retry of a dead letter pauses if a call has the name of a `Leftover`, but another input. `describe` then has
+        both inputs, in `unmatched` and `leftovers`, and the run needs either `same_as` or `as_new`.
+
+        Args:
+            reason: The reason, which is stored with the run.
+            same_as: The call repeats the leftover with this number, and gets its idempotency key or its result.
+            as_new: The call is another effect, and gets a new key.
+
+        Raises:
+            ClientError: The run is not paused for such a call, or the call cannot repeat this leftover.
+            ValueError: Both choices are given.
+
+        Example:
+            ```python
+            run = client.run("order-7")
+            description = await run.describe()
+            if description.unmatched:
+                await run.resume("only the timestamp differs", same_as=1)
+            ```
+        """
+        if choice := choice_for_host(same_as, as_new=as_new):
+            return await self._change({"resume_with": {"choice": choice, "reason": reason}})
+        return await super().resume(reason)
+
     async def terminate(self, reason: str = "") -> Status:
         """Ends the run at once, without its undos.
 
@@ -950,11 +981,13 @@ class AsyncEntity(AsyncRun[None], Generic[State]):
         return state
 
     async def dead_letters(self) -> list[DeadLetter]:
-        """Lists the refused requests that the entity keeps, in the order of their arrival."""
+        """Lists the refused and undelivered requests that the entity keeps, in the order of their arrival."""
         return list(map(DeadLetter, await self._ask({"dead_letters": {}})))
 
     async def retry_dead_letters(self, *ids: Id) -> int:
         """Queues dead letters again, behind all open requests. Returns how many of them were still dead letters.
+
+        A retry inherits the `leftovers` of its letter. If it is refused too, the letter stays, with the new code.
 
         A client may have read its refusal, and repeated the request under another ID. Retry only one of those.
 

@@ -581,6 +581,13 @@ class Restart(TypedDict):
     from_failure: bool
     step: NotRequired[str | None]
 
+class ResumeChoice(TypedDict):
+    same_as: NotRequired[ResumeChoiceSameAs]
+    new: NotRequired[Empty]
+
+class ResumeChoiceSameAs(TypedDict):
+    leftover: int
+
 class RetryRequest(TypedDict):
     cap_ms: NotRequired[Ms | None]
     delay_ms: NotRequired[Ms | None]
@@ -618,6 +625,7 @@ class RunCall(TypedDict):
     terminate: NotRequired[RunCallTerminate]
     pause: NotRequired[RunCallPause]
     resume: NotRequired[RunCallResume]
+    resume_with: NotRequired[RunCallResumeWith]
     delete: NotRequired[RunCallDelete]
     retry: NotRequired[RunCallRetry]
     restart: NotRequired[Restart]
@@ -674,6 +682,10 @@ class RunCallResult(TypedDict):
     timeout_ms: NotRequired[Ms | None]
 
 class RunCallResume(TypedDict):
+    reason: str
+
+class RunCallResumeWith(TypedDict):
+    choice: ResumeChoice
     reason: str
 
 class RunCallRetry(TypedDict):

@@ -132,11 +132,13 @@ class Cx:
             step: A function with the decorator `@step`, or a `Step` that stands for code on another worker.
             input: Its input.
             *more_inputs: Its other inputs, if it has several.
-            undo: A step that reverses the effect if the run fails, is cancelled or times out. It gets an `Undo`.
+            undo: A step that reverses the effect if the run fails, is cancelled or times out. It gets an `Undo`. If you
+                catch the failure of a step that may have happened, call `Cx.undo_to` to take it back.
             reconcile: A step that looks for the effect if the worker dies during an attempt. It gets a `Probe`, and
                 returns a `Found`.
             key_name: A name from your data, such as the number of a bill. The same run ID, step and name give the same
-                idempotency key, also if the steps run in another order after a restore. After an undo, the key is new.
+                idempotency key, also after a restore, and in a retry or a restart. The key is new after an undo, and
+                in a restart after a `Fail`.
             **options: These replace the options of the decorator; see `StepOptions`.
 
         Raises:
@@ -175,6 +177,8 @@ class Cx:
         """Runs a function as a step, without registering it. It always runs on the worker that executes the workflow.
 
         A `lambda` has no type hints, so the workflow gets its output as plain dictionaries and lists.
+
+        Without an input or a `key_name`, a retry or a restart tells calls with the same name apart only by their order.
 
         Args:
             name: The name of the step in the journal.
@@ -559,7 +563,7 @@ class Cx:
         """Sends a request without waiting for its reply. If an entity refuses it, it becomes a dead letter there.
 
         Requests of one sender to one target keep their order. Those of a handler leave together with its reply, so a
-        handler that fails sends nothing.
+        handler that fails sends nothing. If no run takes one of them, the sending entity keeps it as a dead letter.
 
         Args:
             id: The ID of the entity or the run. With `cx.run_id`, an entity sends a request to itself.
@@ -612,8 +616,8 @@ class Cx:
 
         Args:
             workflow: The workflow of the run.
-            id: The ID of the run. Nothing happens if a run with this ID and input exists, or has ended. If it has
-                another input, the entity reports a loss.
+            id: The ID of the run. Nothing happens if a run with this ID and input exists, or has ended. If the
+                cluster refuses the start, for example for another input, the entity keeps it as a dead letter.
             input: Its input, of up to 256 KiB.
 
         Raises:

@@ -5,11 +5,14 @@ import type * as wire from "../host/wire.ts";
 import type { OptionalIfVoid } from "../workflow/cx.ts";
 import { only, reasonOf, signalFields } from "./options.ts";
 
-/** Where a restart begins. By default it starts from the beginning, so all steps are executed again. */
+/** Where a restart begins. By default it starts from the beginning, and repeats all effects without a key name. */
 export interface RestartOptions {
   /** Restarts from the step with this name, and keeps the results before it. */
   step?: string | undefined;
-  /** Repeats only what has failed, and keeps the other results. */
+  /**
+   * Repeats only what has failed, and keeps the other results. A step that may have happened keeps its idempotency key if
+   * it has the same input.
+   */
   fromFailure?: boolean | undefined;
 }
 
@@ -79,7 +82,11 @@ export abstract class Changes<Result> {
     return await this.#change({ retry: { step } });
   }
 
-  /** Restarts the run if it has ended. By default it starts from the beginning, so all steps are executed again. */
+  /**
+   * Restarts the run if it has ended. By default it starts from the beginning, and repeats all effects.
+   *
+   * Completed work that the restart drops happens again with new idempotency keys, unless it has a `keyName`.
+   */
   async restart(options: RestartOptions = {}): Promise<Result> {
     return await this.#change({ restart: restartFields(options) });
   }

@@ -41,13 +41,15 @@ export class EntityRun<State = unknown> extends Run {
     return decodeState(this.#entity, await this.#storedState(), "client") as State;
   }
 
-  /** Lists the refused requests that the entity keeps, in the order of their arrival. */
+  /** Lists the refused and undelivered requests that the entity keeps, in the order of their arrival. */
   async deadLetters(): Promise<DeadLetter[]> {
     return (await this.#ask<object[]>({ dead_letters: {} })).map(readDeadLetter);
   }
 
   /**
    * Queues the dead letters with these IDs again, behind all open requests. Returns how many were still dead letters.
+   *
+   * A retry inherits the `leftovers` of its letter. If it is refused too, the letter stays, with the new code.
    *
    * A client may have read its refusal, and repeated the request under another ID. Retry only one of those.
    *

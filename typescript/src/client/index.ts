@@ -34,6 +34,7 @@ export type {
 } from "./options.ts";
 export { type ReplyOptions, type RequestOptions, type SendOptions, SentRequest } from "./requests.ts";
 export type { Intent, IntentKind, ItemOutcomes, JournalRow, Outcome } from "./results/journal.ts";
+export type { Leftover, UnmatchedCall } from "./results/leftovers.ts";
 export type { DeadLetter, DelayedRequest, Loss } from "./results/losses.ts";
 export type { RequestStatus } from "./results/requests.ts";
 export type { RepeatedEffect, RestartPreview } from "./results/restarts.ts";
@@ -58,7 +59,7 @@ export type {
   StoredAttributes,
 } from "./results/runs.ts";
 export type { BackfillPreview, Overlap, PastTime, ScheduleDescription } from "./results/schedules.ts";
-export { type DecisionOptions, type GenerationOptions, type ResultOptions, Run } from "./run.ts";
+export { type DecisionOptions, type GenerationOptions, type ResultOptions, type ResumeOptions, Run } from "./run.ts";
 export { Schedule, type ScheduleChanges, type ScheduleOptions } from "./schedule.ts";
 export { hasEnded, type Status } from "./status.ts";
 export type { ReadOptions, StreamBatch, StreamInfo, StreamToken } from "./streams.ts";

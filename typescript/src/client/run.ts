@@ -60,6 +60,14 @@ export interface DecisionOptions {
   reason?: string | undefined;
 }
 
+/** What a person says about the call for which a second try is paused. {@link Run.resume} takes one of the two. */
+export interface ResumeOptions {
+  /** The call repeats the leftover with this number, and gets its idempotency key or its result. */
+  sameAs?: number | undefined;
+  /** The call is another effect, and gets a new key. */
+  asNew?: boolean | undefined;
+}
+
 const REQUEST_ID = "the ID of a request";
 
 interface RunFields {
@@ -299,6 +307,22 @@ export class Run<Out = unknown> extends Changes<Status> {
   }
 
   /**
+   * Resumes the run if it is paused or quarantined.
+   *
+   * The retry of a dead letter pauses if a call has the name of a {@link Leftover}, but another input. `describe` then has
+   * both inputs, in `unmatched` and `leftovers`, and the run needs a choice such as `{ sameAs: 1 }` or `{ asNew: true }`.
+   *
+   * @param reason The reason, which is stored with the run.
+   * @param options The choice for such a call.
+   * @throws {ClientError} The run is not paused for such a call, or the call cannot repeat this leftover.
+   */
+  override async resume(reason = "", options: ResumeOptions = {}): Promise<Status> {
+    const choice = choiceFields(options);
+    if (!choice) return await super.resume(reason);
+    return await this.#ask({ resume_with: { choice, reason: reasonOf(reason) } });
+  }
+
+  /**
    * Ends the run at once, without its undos.
    *
    * @param reason The reason, which is stored with the run.
@@ -370,6 +394,14 @@ export class Run<Out = unknown> extends Changes<Status> {
 
 function generationFields(what: string, options: GenerationOptions): wire.RunCallDescribe {
   return { generation: count("generation", only(what, options, "generation").generation) };
+}
+
+function choiceFields(options: ResumeOptions): wire.ResumeChoice | undefined {
+  const { sameAs, asNew } = only("resume", options, "sameAs", "asNew");
+  if (sameAs === undefined) return asNew ? { new: {} } : undefined;
+  if (asNew) throw new TypeError("resume takes either sameAs or asNew");
+  if (Number.isInteger(sameAs) && sameAs >= 1) return { same_as: { leftover: sameAs } };
+  throw new TypeError(`sameAs is ${String(sameAs)}, and has to be the number of a leftover, which is at least 1`);
 }
 
 function decisionFields(what: string, step: Step<never, unknown> | string, options: DecisionOptions) {

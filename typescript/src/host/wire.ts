@@ -668,6 +668,15 @@ export interface Restart {
   step?: string | null;
 }
 
+export interface ResumeChoice {
+  same_as?: ResumeChoiceSameAs;
+  new?: Empty;
+}
+
+export interface ResumeChoiceSameAs {
+  leftover: number;
+}
+
 export interface RetryRequest {
   cap_ms?: Ms | null;
   delay_ms?: Ms | null;
@@ -706,6 +715,7 @@ export interface RunCall {
   terminate?: RunCallTerminate;
   pause?: RunCallPause;
   resume?: RunCallResume;
+  resume_with?: RunCallResumeWith;
   delete?: RunCallDelete;
   retry?: RunCallRetry;
   restart?: Restart;
@@ -776,6 +786,11 @@ export interface RunCallResult {
 }
 
 export interface RunCallResume {
+  reason: string;
+}
+
+export interface RunCallResumeWith {
+  choice: ResumeChoice;
   reason: string;
 }
 

@@ -56,13 +56,17 @@ export type OptionalIfVoid<T> = undefined extends T ? [value?: NoInfer<T>] : [va
 
 /** The options of one call of a step. They replace those of its definition. */
 export interface CallOptions<In, Out> extends StepOptions {
-  /** A step that reverses the effect if the run fails, is cancelled or times out. See {@link undo}. */
+  /**
+   * A step that reverses the effect if the run fails, is cancelled or times out. See {@link undo}. If you catch the
+   * failure of a step that may have happened, call {@link Cx.undoTo} to take it back.
+   */
   undo?: Step<Undo<In, Out>, unknown> | undefined;
   /** A step that looks for the effect if the worker dies during an attempt. See {@link probe}. */
   reconcile?: Step<Probe<In>, Found<Out>> | undefined;
   /**
    * Names the idempotency key after your own data, such as the number of a bill. The same run ID, step and name give the
-   * same key in any order, also after a restore from a backup. After its undo, the step gets a new key.
+   * same key in any order, also after a restore from a backup, and in a retry or a restart. The key is new after an undo,
+   * and in a restart after a {@link Fail}.
    */
   keyName?: string | number | bigint | undefined;
 }
@@ -103,8 +107,8 @@ export interface HandlerCx extends Cx {
   /**
    * Starts a workflow together with the reply of this handler, so a handler that fails starts nothing.
    *
-   * Nothing happens if a run with this ID and input exists, or has ended. If it has another input, the entity reports a
-   * loss. The input can have up to 256 KiB.
+   * Nothing happens if a run with this ID and input exists, or has ended. If the cluster refuses the start, for example for
+   * another input, the entity keeps it as a dead letter. The input can have up to 256 KiB.
    */
   start<In, Given = never>(
     workflow: Workflow<In, unknown, Given>,
@@ -115,7 +119,10 @@ export interface HandlerCx extends Cx {
 
 /** The options of {@link Cx.run}. */
 export interface RunOptions<In, Out> extends Omit<CallOptions<NoInfer<In>, NoInfer<Out>>, "queue" | "movable"> {
-  /** A value that the journal records as the input. A replay compares it, and an undo reads it with its schema. */
+  /**
+   * A value that the journal records as the input. A replay compares it, and an undo reads it with its schema. Without it
+   * or a `keyName`, a retry or a restart tells calls with the same name apart only by their order.
+   */
   input?: In;
   /** Checks and reads the output. A value that is not plain JSON, such as a `Date`, needs a schema. */
   output?: Schema<Out> | undefined;
@@ -358,6 +365,7 @@ export interface Cx {
    * Sends a request without waiting for its reply. If it is refused, this run gets a warning.
    *
    * Requests to the same run keep their order. Those of a handler leave only if it returns, and may go to its own entity.
+   * If no run takes one of them, the sending entity keeps it as a dead letter.
    *
    * @param run The ID of the entity or the run.
    * @param request A handler of the entity, or a request that the run receives.

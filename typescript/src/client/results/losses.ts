@@ -1,8 +1,9 @@
 // What a client reads about dead letters, other losses, and requests for later.
 
+import { type Leftover, readLeftovers } from "./leftovers.ts";
 import { date, reader } from "./reader.ts";
 
-/** A request that an entity has refused, and keeps until it is retried or discarded. */
+/** A request that an entity has refused or could not deliver, and keeps until it is retried or discarded. */
 export interface DeadLetter {
   /** The ID of the entity. */
   runId: string;
@@ -36,6 +37,13 @@ export interface DeadLetter {
   automaticRetry: boolean;
   /** What its handler has done, and no undo has taken back. */
   lastingSteps: string[];
+  /** Up to 20 operations that a retry inherits. It repeats everything else. */
+  leftovers: Leftover[];
+  /**
+   * The run that has not taken what a handler has sent or started. A retry sends it again. It is `null` if the entity has
+   * refused the request.
+   */
+  targetRunId: string | null;
 }
 
 /** What a run has dropped for one cause, or keeps as dead letters. */
@@ -69,4 +77,4 @@ export interface DelayedRequest {
 }
 
 /** @internal */
-export const readDeadLetter = reader<DeadLetter>({ arrived: date, refused: date });
+export const readDeadLetter = reader<DeadLetter>({ arrived: date, refused: date, leftovers: readLeftovers });

@@ -20,6 +20,8 @@ export interface RequestStatus {
   refusal: Failure | null;
   /** Whether the refused request is kept for a retry. */
   deadLetter: boolean;
+  /** Whether it was refused because a program is wrong, and not by a handler or a person. */
+  mistake: boolean;
   /** How the run has ended, if that has left the request without a reply. */
   runStatus: Status | null;
   /** What the run waits for, while the request has no outcome. */

@@ -1,5 +1,6 @@
 // The preview of a restart as a client reads it.
 
+import { type Leftover, readLeftovers } from "./leftovers.ts";
 import { listOf, reader } from "./reader.ts";
 
 /** Calls of one step or workflow that a restart repeats. */
@@ -26,6 +27,11 @@ export interface RestartPreview {
   keptChildRuns: string[];
   /** Up to ten child runs that cannot start again, because they are still open. */
   openChildRuns: string[];
+  /**
+   * Up to 20 operations that inherit from the earlier generation if they have the same input or key name. With another
+   * input they get a new idempotency key, although the old effect may stand.
+   */
+  leftovers: Leftover[];
   /** Whether parts of the journal are deleted, so that other effects may happen again as well. */
   incomplete: boolean;
   /** The version of the workflow that the run had. */
@@ -35,4 +41,7 @@ export interface RestartPreview {
 }
 
 /** @internal */
-export const readRestartPreview = reader<RestartPreview>({ repeated: listOf(reader<RepeatedEffect>({})) });
+export const readRestartPreview = reader<RestartPreview>({
+  repeated: listOf(reader<RepeatedEffect>({})),
+  leftovers: readLeftovers,
+});

@@ -1,6 +1,7 @@
 // What a client reads about runs: lists, descriptions, failed attempts and questions.
 
 import type { Status } from "../status.ts";
+import { type Leftover, readLeftovers, type UnmatchedCall } from "./leftovers.ts";
 import type { DelayedRequest, Loss } from "./losses.ts";
 import { date, listOf, reader } from "./reader.ts";
 
@@ -267,6 +268,13 @@ export interface RunDescription extends RunInfo {
   losses: Loss[];
   /** The next 20 requests for later that it has sent, or will get. */
   delayedRequests: DelayedRequest[];
+  /**
+   * Up to 20 operations of earlier tries that this one has not repeated yet. With `unmatched`, they are those that this
+   * call may repeat.
+   */
+  leftovers: Leftover[];
+  /** The call for which a second try is paused. {@link Run.resume} then needs `sameAs` or `asNew`. */
+  unmatched: UnmatchedCall | null;
   /** Whether {@link Run.failedAttempts} has something to show. */
   hasFailedAttempts: boolean;
   /** The generation before the last restart, if it can still be read. */
@@ -350,6 +358,7 @@ export const readRunDescription = reader<RunDescription>({
   entity: reader<EntityDescription>({}),
   losses: listOf(reader<Loss>({ since: date })),
   delayedRequests: listOf(reader<DelayedRequest>({ due: date })),
+  leftovers: readLeftovers,
   undos: listOf(reader<OwedUndo>({})),
   warnings: listOf(reader<RunWarning>({})),
   answers: listOf(reader<GivenAnswer>({ at: date })),
