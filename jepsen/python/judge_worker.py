@@ -117,7 +117,9 @@ def script_of(op: Op) -> list[Op]:
 
 def retry_of(op: Op) -> hf.Retry:
     attempts = 1 if has(op, "at_most_once") else 3
-    return hf.Retry(max_attempts=attempts, delay=1, factor=1, jitter=False, then="pause" if has(op, "pause") else "fail")
+    return hf.Retry(
+        max_attempts=attempts, delay=1, factor=1, jitter=False, then="pause" if has(op, "pause") else "fail"
+    )
 
 
 @dataclass

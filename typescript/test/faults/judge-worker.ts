@@ -8,6 +8,7 @@ import {
   entity,
   Fail,
   Found,
+  type HandlerCx,
   probe,
   type RetryPolicy,
   serve,
@@ -235,7 +236,7 @@ class Interpreter {
     if (op.op === "detach") {
       await cx.detach(program, job, { id: this.ownId(op) });
     } else if (op.op === "start") {
-      cx.start(program, this.idInPlay(`r${op.label}`), job);
+      (cx as HandlerCx).start(program, this.idInPlay(`r${op.label}`), job);
     } else if (op.op === "send") {
       cx.send(this.idInPlay(op.name), book, job, { keyName });
     } else {
@@ -253,4 +254,8 @@ class Interpreter {
   }
 }
 
-await serve({ queue: "judge", workflows: [program, account, accountOf(2), accountOf(3)], steps: [wire, mail, refund, find] });
+await serve({
+  queue: "judge",
+  workflows: [program, account, accountOf(2), accountOf(3)],
+  steps: [wire, mail, refund, find],
+});
