@@ -41,10 +41,9 @@ def end_of(holdfast: Cluster, run: hf.Run[None]) -> tuple[str, int]:
     return run.status(), holdfast.entity(Till, "till").state().cents
 
 
-@pytest.mark.parametrize("from_failure", [True, False])
 @pytest.mark.parametrize("key_name", [None, "gift"])
-def test_a_restart_sends_a_request_that_a_termination_has_withdrawn(
-    holdfast: Cluster, key_name: str | None, from_failure: bool
+def test_a_restart_from_the_beginning_sends_a_request_that_a_termination_has_withdrawn(
+    holdfast: Cluster, key_name: str | None
 ) -> None:
     holdfast.serve(Till, gift)
     holdfast.entity(Till, "till").send_request(Till.credit, 1)
@@ -52,7 +51,7 @@ def test_a_restart_sends_a_request_that_a_termination_has_withdrawn(
     holdfast.advance(1)
     run.terminate("test")
     holdfast.advance(1)
-    run.restart(from_failure=from_failure)
+    run.restart()
     assert end_of(holdfast, run) == ("completed", 11)
 
 

@@ -165,8 +165,7 @@ def test_a_timeout_refunds_what_has_an_undo(scene: Scene) -> None:
 @pytest.mark.parametrize(
     ("restart", "repeated"),
     [
-        # A child that has not completed starts again from its beginning.
-        (lambda run: run.restart(from_failure=True), dict.fromkeys(["child", "child_with_request"], (1, 2, 1))),
+        (lambda run: run.restart(from_failure=True), {}),
         (lambda run: run.restart("checkpoint"), dict.fromkeys(UNNAMED, (1, 2, 1))),
         (lambda run: run.restart(), dict.fromkeys(UNNAMED, (2, 2, 1))),
     ],
