@@ -258,6 +258,7 @@ PLACES = [
     Place("Schedule.update", hf.Schedule.update, lambda s, o: s.cluster.schedule("daily").update(**{"input": 1, **o})),
     method(lambda stage: stage.cluster.batch("b", text="missing"), hf.Batch.preview_restart),
     of_run(hf.Run.result, 60),
+    of_run(hf.Run.resume, "why", same_as=(7, "leftover:7"), as_new=(True, "choice:{new:")),
     of_run(hf.Run.restart, step=ROWS["step"]),
     of_run(hf.Run.preview_restart, "pay", **reported("from_failure")),
     of_run(hf.Run.complete_step, "pay", 1),

@@ -388,6 +388,10 @@ place<hf.ReadOptions>("run.read", (o) => none.read(text, o).next(), {
 place<Parameters<hf.Run["streamToken"]>[1]>("run.streamToken", (o) => none.streamToken(text, o), {
   validFor: [7000, "valid_for_ms:7000"],
 });
+place<hf.ResumeOptions>("run.resume", (o) => none.resume("", o), {
+  sameAs: [7, "leftover:7"],
+  asNew: [true, "choice:{new:"],
+});
 const DECISION: Rows<hf.DecisionOptions> = { by, reason: ["x", "reason:x"] };
 place<hf.DecisionOptions>("run.completeStep", (o) => none.completeStep(pay, 1, o), DECISION);
 place<hf.DecisionOptions>("run.failStep", (o) => none.failStep(pay, "NO", "", o), DECISION);
