@@ -5,6 +5,7 @@ mod entities;
 mod history;
 mod overlaps;
 mod requests;
+mod second_tries;
 mod streams;
 
 use std::{
@@ -76,6 +77,7 @@ pub fn check_since<R: ReadRows + ?Sized>(
     requests::check(rows, &runs, &mut violations)?;
     entities::check(rows, &runs, &mut violations)?;
     dead_letters::check(rows, &mut violations)?;
+    second_tries::check(rows, &runs, &mut violations)?;
     overlaps::check(rows, &runs, &mut violations)?;
     streams::check(rows, &mut violations)?;
     check_calls(rows, &mut violations)?;

@@ -504,5 +504,6 @@ fn resume(run: u64) -> ClientCommand {
         run: run_id(run),
         reason: "the faults killed its workers".to_owned(),
         request: RequestId::new("resume").expect("the request id is valid"),
+        choice: None,
     })
 }

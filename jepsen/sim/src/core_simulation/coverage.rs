@@ -126,9 +126,16 @@ milestones! {
     SentReplied "a sent request with a reply", SentRefused "a sent request refused",
     SentWithdrawn "a sent request withdrawn", SentUnanswered "a sent request unanswered",
     RepliedAfterGivingUp "a reply to a request that its sender has given up", SettledAgain "an outcome relayed twice",
-    SentAgainAfterRestart "a withdrawn request sent again after a restart",
     RequestUndone "a request undone", UndoRefused "the undo of a request refused",
     KeyKept "a named key used again", KeyChanged "a name with a new key",
+
+    KeyInherited "a key inherited from an earlier try", OutcomeTaken "an outcome taken from an earlier try",
+    CallUnmatched "a second try paused for a call without a match",
+    ChosenAsSame "a call that a person matches with a leftover", ChosenAsNew "a call that a person declares new",
+    RequestTriedAgain "a second try of a request", LateTry "a call of a request that a higher try has overtaken",
+    HandlerResumed "a handler resumed after the mistake of another run",
+    AttemptFollowed "a child that has the keys of an earlier attempt",
+    LetterUndelivered "a dead letter of a send that no run has taken",
 
     Audited "a command with its requester", NewGeneration "a new generation",
     EarlierReplaced "an earlier generation replaced", FailureStored "a failed attempt stored",

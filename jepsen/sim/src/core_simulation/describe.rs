@@ -197,6 +197,13 @@ fn describe_start(start: &Start) -> String {
     )
 }
 
+fn describe_try(number: u32) -> String {
+    if number == 0 {
+        return String::new();
+    }
+    format!(" (try {number})")
+}
+
 fn describe_request(send: &SendRequest) -> String {
     let start = send.start.as_deref().map(describe_start);
     let start = start.map(|start| format!(", with {start}"));
@@ -226,9 +233,19 @@ fn describe_emit(emit: &Emit) -> String {
 fn describe_client_command(command: &ClientCommand) -> String {
     match command {
         ClientCommand::Start(start) => describe_start(start),
-        ClientCommand::SendRequest(send) => describe_request(send),
+        ClientCommand::SendRequest(send) => {
+            let try_number = send
+                .sender
+                .as_ref()
+                .map_or(0, |sender| sender.this_try.number);
+            describe_request(send) + &describe_try(try_number)
+        }
         ClientCommand::WithdrawRequest(withdrawal) => {
-            format!("withdraw request {} to {}", withdrawal.id, withdrawal.run)
+            let (id, run) = (&withdrawal.id, &withdrawal.run);
+            format!(
+                "withdraw request {id} to {run}{}",
+                describe_try(withdrawal.try_number)
+            )
         }
         ClientCommand::ChangeDeadLetters(change) => format!("{change:?}"),
         ClientCommand::RepairEntity(repair) => {
@@ -250,7 +267,15 @@ fn describe_client_command(command: &ClientCommand) -> String {
             )
         }
         ClientCommand::ChangeRun(action, change) => {
-            format!("{} {} ({})", action.name(), change.run, change.request)
+            let choice = change
+                .choice
+                .map_or(String::new(), |choice| format!(": {choice:?}"));
+            format!(
+                "{} {} ({}){choice}",
+                action.name(),
+                change.run,
+                change.request
+            )
         }
         ClientCommand::RetryNow(retry) => format!("retry {} ({})", retry.run, retry.request),
         ClientCommand::Attach(attach) => describe_attach(attach),

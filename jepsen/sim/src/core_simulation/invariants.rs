@@ -21,6 +21,7 @@ mod requests;
 mod results;
 mod schedules;
 mod streams;
+mod tries;
 mod trouble;
 mod turns;
 mod workers;
@@ -299,6 +300,7 @@ pub struct InvariantChecker {
     entities: BTreeMap<RunId, entities::ObservedEntity>,
     outgoing: outgoing::ObservedOutgoing,
     keys: BTreeMap<RunId, keys::ObservedKeys>,
+    tries: tries::ObservedTries,
     /// The situations that only the models of the invariants recognize, until they are counted.
     pub reached: Vec<Milestone>,
 }
@@ -384,6 +386,8 @@ struct ObservedOperation {
     undo_attempts: u32,
     /// Its idempotency key, if this follows from a name or from the request of a handler.
     key: Option<NamedKey>,
+    /// Whether the attempt that has completed it has read its key.
+    has_read_key: bool,
     /// The newest value that an attempt at the step has saved.
     saved: Option<SavedValue>,
     /// The newest progress that an attempt has recorded.
@@ -417,6 +421,7 @@ enum OperationRequest {
 impl InvariantChecker {
     pub fn check(&mut self, entry: &Observation<'_>) -> Result<(), Violation> {
         self.check_clock(entry)?;
+        self.follow_tries(entry)?;
         self.check_entities(entry)?;
         self.check_requests(entry)?;
         self.follow_undone_keys(entry);

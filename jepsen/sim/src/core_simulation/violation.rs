@@ -48,6 +48,7 @@ pub const INVARIANTS: &[&str] = &[
     "dead letters",
     "outgoing",
     "keys",
+    "tries",
     "savepoint",
     "codec",
     "whole",

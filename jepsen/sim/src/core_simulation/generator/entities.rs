@@ -9,6 +9,7 @@ mod bad_deploys;
 mod handlers;
 mod operators;
 mod relay;
+pub(super) mod second_tries;
 mod senders;
 
 use std::collections::BTreeMap;
@@ -49,6 +50,8 @@ pub(super) struct Entities {
     /// The next or the last correction of a state.
     correction: Option<RepairEntity>,
     relay: relay::Relay,
+    /// `None` before the part with second tries.
+    programs: Option<second_tries::Programs>,
 }
 
 impl Generator {
@@ -74,6 +77,9 @@ impl Generator {
         }
         if self.dice.chance(40) {
             self.add_bad_deploys()?;
+        }
+        if self.dice.chance(60) {
+            self.add_second_tries()?;
         }
         Ok(())
     }

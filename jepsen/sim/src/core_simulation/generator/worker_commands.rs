@@ -16,7 +16,7 @@ use holdfast_scheduler::{
     },
 };
 
-use super::{Generator, LATE_WORKFLOW, LIMITS, name, payload, step_key};
+use super::{Generator, LATE_WORKFLOW, LIMITS, entities::second_tries, name, payload, step_key};
 use crate::dice::Dice;
 
 impl Generator {
@@ -35,7 +35,7 @@ impl Generator {
         Some(advance)
     }
 
-    fn advance_of(&mut self, run: &Run, runs: &[Arc<Run>]) -> Option<Advance> {
+    pub(super) fn advance_of(&mut self, run: &Run, runs: &[Arc<Run>]) -> Option<Advance> {
         let drive = run.driver.lease?;
         let number = next_advance(run)?;
         let seen = if self.dice.chance(80) {
@@ -57,7 +57,7 @@ impl Generator {
                         self.random_outcome()
                     },
                     traceback: String::new(),
-                    has_read_key: false,
+                    has_read_key: self.reads_key(),
                 });
             }
         }
@@ -298,7 +298,7 @@ impl Generator {
                 fence,
                 outcome: self.random_outcome(),
                 traceback: String::new(),
-                has_read_key: false,
+                has_read_key: self.reads_key(),
             },
         })
     }
@@ -366,17 +366,29 @@ pub(in crate::core_simulation) fn next_advance(run: &Run) -> Option<AdvanceNo> {
 
 /// After a restart, only the same request may get the ID of an earlier one.
 fn digest_of(kind: &OperationKind) -> Digest {
-    let OperationKind::Step(StepSpec {
-        request: Some(spec),
-        input,
-        key_name,
-        ..
-    }) = kind
-    else {
-        return Digest(0);
+    let text = match kind {
+        OperationKind::Step(StepSpec {
+            request: Some(spec),
+            input,
+            key_name,
+            ..
+        }) => {
+            format!("{} {} {input:?} {key_name:?}", spec.run, spec.name)
+        }
+        OperationKind::Step(spec) if spec.step.as_str() == second_tries::STEP => {
+            format!("{:?}", spec.input)
+        }
+        OperationKind::Child(spec) if key_of_child(kind).is_some() => format!("{:?}", spec.input),
+        _ => return Digest(0),
     };
-    let text = format!("{} {} {input:?} {key_name:?}", spec.run, spec.name);
     Digest(Dice::new(0).stream(&text).next_u64())
+}
+
+fn key_of_child(kind: &OperationKind) -> Option<StepKey> {
+    let OperationKind::Child(spec) = kind else {
+        return None;
+    };
+    second_tries::key_of_child(&spec.run)
 }
 
 /// Numbers operations as the next ones of the run.
@@ -393,10 +405,10 @@ pub(in crate::core_simulation) fn next_operations(
             .map_or(0, |entity| next.0 - entity.first_operation.0);
         let operation = Operation {
             number: next,
-            key: StepKey {
+            key: key_of_child(&kind).unwrap_or_else(|| StepKey {
                 occurrence,
                 ..step_key(next.0)
-            },
+            }),
             digest: digest_of(&kind),
             kind,
         };

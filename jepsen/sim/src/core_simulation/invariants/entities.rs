@@ -11,10 +11,12 @@ use holdfast_scheduler::{
         RepairEntity, RequestReply, StateChange,
     },
     ids::{RequestId, RunId, Version},
-    reply::{AdvanceOutcome, End, JournalRow, Reply, Status},
+    reply::{AdvanceOutcome, End, JournalRow, Outcome, Reply, Status},
     rows::{Key, Row},
     time::Timestamp,
     values::{
+        dead_letter::DeadLetter,
+        outgoing::FailureOrigin,
         request::RequestOutcome,
         run::{FinishedRun, Run},
     },
@@ -39,6 +41,8 @@ pub(super) struct ObservedEntity {
     pub(super) in_progress: Option<RequestId>,
     /// Whether its handler has begun a step without an undo.
     has_lasting_step: bool,
+    /// Whether a request or a child of that handler has failed for a mistake.
+    has_met_mistake: bool,
     /// The requests for which a driver has had no handler. Only these may be overtaken.
     postponed: BTreeSet<RequestId>,
     /// Whether the last commit has deleted the state.
@@ -80,6 +84,20 @@ impl Observation<'_> {
         begun.filter(|_| had_completed && had_letter)
     }
 
+    /// The dead letter that the entry has stored for what this entity has sent.
+    pub(super) fn undelivered_letter(&self, id: &RunId) -> Option<&DeadLetter> {
+        self.writes
+            .iter()
+            .find_map(|write| match (&write.key, &write.after) {
+                (Key::DeadLetter(run, _), Some(Row::DeadLetter(letter)))
+                    if run == id && letter.outgoing.is_some() =>
+                {
+                    Some(&**letter)
+                }
+                _ => None,
+            })
+    }
+
     /// The repair that the entry has accepted, unless it is a repeat.
     pub(super) fn repair(&self) -> Option<&RepairEntity> {
         match self.client_commands().next()? {
@@ -89,6 +107,13 @@ impl Observation<'_> {
             _ => None,
         }
     }
+}
+
+/// Only a note shows that the request in progress is queued again.
+pub(super) fn begins_request_again(row: &JournalRow) -> bool {
+    row.note
+        .as_ref()
+        .is_some_and(|note| note.starts_with("request ") && note.contains(" begins again"))
 }
 
 impl ObservedRun {
@@ -102,12 +127,14 @@ impl InvariantChecker {
     pub(super) fn check_entities(&mut self, entry: &Observation<'_>) -> Result<(), Violation> {
         self.follow_correction(entry)?;
         for (id, _, row) in entry.new_journal_rows() {
+            self.follow_passed_mistakes(id, row)?;
             for operation in &row.operations {
                 match (&operation.kind, entry.sent_commit(row, operation)) {
                     (OperationKind::Handle(request), _) => {
                         self.check_next_requests(id, std::slice::from_ref(request))?;
                         self.entity(id).in_progress = Some(request.id.clone());
                         self.entity(id).has_lasting_step = false;
+                        self.entity(id).has_met_mistake = false;
                     }
                     (OperationKind::Step(step), _)
                         if step.undo.is_none() && step.request.is_none() =>
@@ -154,6 +181,31 @@ impl InvariantChecker {
         self.entities
             .iter()
             .try_for_each(|(id, entity)| entity.check_state(id, entry))
+    }
+
+    /// Only a handler that has met the mistake of another run begins again without an outcome.
+    fn follow_passed_mistakes(&mut self, id: &RunId, row: &JournalRow) -> Result<(), Violation> {
+        let Some(entity) = self.entities.get_mut(id) else {
+            return Ok(());
+        };
+        entity.has_met_mistake |= row.outcomes.iter().any(|(_, outcome)| {
+            matches!(
+                outcome,
+                Outcome::Failed {
+                    origin: FailureOrigin::Mistake,
+                    ..
+                }
+            )
+        });
+        if begins_request_again(row) {
+            require!(
+                entity.in_progress.take().is_some() && entity.has_met_mistake,
+                "tries",
+                "entity {id} begins a request again whose handler has met no mistake"
+            );
+            self.reached.push(Milestone::HandlerResumed);
+        }
+        Ok(())
     }
 
     fn entity(&mut self, id: &RunId) -> &mut ObservedEntity {
@@ -297,6 +349,7 @@ impl InvariantChecker {
         for write in entry.writes {
             if let (Key::Request(id, _), Some(Row::Request(record))) = (&write.key, &write.after)
                 && let Some(RequestOutcome::Replied(reply)) = &record.outcome
+                && !matches!(&write.before, Some(Row::Request(before)) if before.outcome == record.outcome)
                 && self.runs.get(id).is_some_and(ObservedRun::is_entity)
             {
                 self.entity(id).booked_cents += accounts::cents(reply);

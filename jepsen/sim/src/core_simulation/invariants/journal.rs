@@ -81,6 +81,9 @@ impl InvariantChecker {
         }
         for (operation, outcome) in &row.outcomes {
             check_end_of_map(run, id, (*operation, outcome))?;
+            if entry.outcome_at_once(id, row, *operation).is_some() {
+                follow_taken(run, *operation, outcome);
+            }
             check_source(run, id, (*operation, outcome), outputs)?;
             check_outcome(run, answers, id, (*operation, outcome), row)?;
             if !is_settled {
@@ -161,6 +164,7 @@ impl InvariantChecker {
                 || is_same_end(before, finished)
                 || is_entity_kept_longer(before, finished)
                 || has_dropped_undo(before, finished, entry)
+                || is_adopted(before, finished, entry)
             {
                 return Ok(());
             }
@@ -296,6 +300,14 @@ impl InvariantChecker {
             run.id
         );
         Ok(())
+    }
+}
+
+/// A step that takes the output of an earlier try also takes its undo. `tries` checks where the output comes from.
+fn follow_taken(run: &mut ObservedRun, number: OperationNo, outcome: &Outcome) {
+    if let (Some(operation), Outcome::Done(output)) = (run.operations.get_mut(&number), outcome) {
+        operation.outputs.push(output.clone());
+        operation.needs_undo = operation.has_undo();
     }
 }
 
@@ -624,6 +636,21 @@ fn has_dropped_undo(before: &FinishedRun, after: &FinishedRun, entry: &Observati
     let mut commands = entry.client_commands();
     commands.any(|(command, _)| matches!(command, ClientCommand::SettleOutgoing(_)))
         && rest == *after
+}
+
+/// Whether a completed child has only become that of an operation of a second try, which takes its output.
+fn is_adopted(before: &FinishedRun, after: &FinishedRun, entry: &Observation<'_>) -> bool {
+    let adopted = FinishedRun {
+        parent_run: after.parent_run.clone(),
+        kept_for_parent: after.kept_for_parent,
+        ..before.clone()
+    };
+    let mut operations = entry
+        .new_journal_rows()
+        .flat_map(|(_, _, row)| &row.operations);
+    matches!(before.end, End::Completed(_))
+        && adopted == *after
+        && operations.any(|operation| matches!(&operation.kind, OperationKind::Child(spec) if spec.run == after.id))
 }
 
 /// Whether an ended run differs only as it may: the data of its parent was deleted, or its function has requested

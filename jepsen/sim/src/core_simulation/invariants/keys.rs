@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use holdfast_scheduler::{
     entry::{AttemptOutcome, ClientCommand, Operation, StepSelector, StepSpec},
     ids::{Name, OperationNo, RequestId, RunId},
+    levels,
     reply::{Reply, Reported},
     rows::Key,
     values::{named_key::NamedKey, run::KeySource},
@@ -45,8 +46,10 @@ pub(super) struct ObservedKeys {
     current: BTreeMap<(Name, Call), NamedKey>,
     /// The keys that no further step may get.
     spent: Vec<NamedKey>,
-    /// The keys that may change, because a withdrawn step with an undo has them.
+    /// The keys that may change, because a withdrawn step with an undo or a withdrawn request has them.
     withdrawn: Vec<NamedKey>,
+    /// The keys of failed steps, which may change in the next attempt of a child.
+    failed: Vec<NamedKey>,
 }
 
 impl InvariantChecker {
@@ -61,6 +64,16 @@ impl InvariantChecker {
                 && entry.is_terminated(&run.id)
             {
                 undone.push((&run.id, undo.operation));
+            }
+            // For the next try of a request, every undo that has begun counts as done.
+            if let Some(run) = run_in(write.before.as_ref())
+                && run.entity.is_some()
+                && entry.is_terminated(&run.id)
+                && self.level() >= levels::SECOND_TRIES
+            {
+                for undo in run.undos.iter().filter(|undo| undo.attempts.is_some()) {
+                    self.allow_new_key(&run.id, undo.key);
+                }
             }
             if let Key::Finished(id) = &write.key
                 && entry.deletes_data_of(id)
@@ -111,8 +124,21 @@ impl InvariantChecker {
 
     pub(super) fn spend_key(&mut self, id: &RunId, key: Option<NamedKey>, entry: &Observation<'_>) {
         if let Some(key) = key.filter(|_| entry.has_data(id)) {
-            self.keys.entry(id.clone()).or_default().spent.push(key);
+            self.keys_of(id).spent.push(key);
         }
+    }
+
+    pub(super) fn allow_new_key(&mut self, id: &RunId, key: Option<NamedKey>) {
+        self.keys_of(id).withdrawn.extend(key);
+    }
+
+    pub(super) fn note_failed_key(&mut self, id: &RunId, key: Option<NamedKey>) {
+        self.keys_of(id).failed.extend(key);
+    }
+
+    fn keys_of(&mut self, id: &RunId) -> &mut ObservedKeys {
+        let owner = self.tries.key_owner(id).clone();
+        self.keys.entry(owner).or_default()
     }
 
     /// `source` is `None` if the step has ended before a worker could get it, and needs no undo.
@@ -127,6 +153,16 @@ impl InvariantChecker {
             .entities
             .get(id)
             .and_then(|entity| entity.in_progress.clone());
+        let is_handled_again = self.level() >= levels::SECOND_TRIES
+            && request
+                .as_ref()
+                .is_some_and(|request| self.tries.is_handled_again(id, request));
+        if step.inherited_key.is_some() || (is_handled_again && step.key_name.is_none()) {
+            let source = source.or(step.inherited_key.as_deref());
+            return source.map_or(Ok(()), |source| {
+                self.check_key_of_second_try(id, operation.number, source)
+            });
+        }
         let of_handler = request.map(|request| Call::Step(request, operation.key.occurrence));
         let Some(call) = Call::named(step).or(of_handler) else {
             return Ok(());
@@ -137,6 +173,24 @@ impl InvariantChecker {
         };
         self.check_key(id, step, call, source)?;
         self.set_key(id, operation.number, source);
+        Ok(())
+    }
+
+    /// A second try does not recognize a call by its position, so `tries` says whose key it may get.
+    fn check_key_of_second_try(
+        &mut self,
+        id: &RunId,
+        number: OperationNo,
+        source: &KeySource,
+    ) -> Result<(), Violation> {
+        require!(
+            source
+                .named
+                .is_none_or(|key| !self.keys_of(id).spent.contains(&key)),
+            "keys",
+            "operation {number} of run {id} got a key that was undone or withdrawn"
+        );
+        self.set_key(id, number, source);
         Ok(())
     }
 
@@ -168,7 +222,10 @@ impl InvariantChecker {
 
     /// The undo of a withdrawn step would also take back another call with its key.
     pub(super) fn note_withdrawn_keys(&mut self, id: &RunId, call: &Call, step: &StepSpec) {
-        let keys = self.keys.entry(id.clone()).or_default();
+        let keys = self
+            .keys
+            .entry(self.tries.key_owner(id).clone())
+            .or_default();
         let Some(key) = keys.current.get(&(step.step.clone(), call.clone())) else {
             return;
         };
@@ -197,7 +254,8 @@ impl InvariantChecker {
                 format!("the key of {effect:?} in run {id} depends on its position"),
             ));
         };
-        let keys = self.keys.entry(id.clone()).or_default();
+        let is_attempt = self.tries.is_attempt_of_retried_child(id);
+        let keys = self.keys_of(id);
         require!(
             !keys.spent.contains(&key),
             "keys",
@@ -217,7 +275,8 @@ impl InvariantChecker {
             Some(last) if last == key => self.reached.push(Milestone::KeyKept),
             Some(last) => {
                 // A request from before the deletion of the run may have a later round.
-                let mut ended = keys.spent.iter().chain(&keys.withdrawn);
+                let failed = keys.failed.iter().filter(|_| is_attempt);
+                let mut ended = keys.spent.iter().chain(&keys.withdrawn).chain(failed);
                 require!(
                     ended.any(|ended| ended.name == last.name && ended.round >= last.round),
                     "keys",

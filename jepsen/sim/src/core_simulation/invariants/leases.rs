@@ -214,12 +214,16 @@ fn begin_step(
     let Some(step) = run.step(number) else {
         return Ok(LeaseKind::Body(number));
     };
+    let kind = match step.phase {
+        Phase::Body => LeaseKind::Body(number),
+        Phase::Probe => LeaseKind::Probe(number),
+    };
     let Some(operation) = observed.operations.get_mut(&number) else {
         // The command writes the journal row with the operation after this row.
         let mut operation = ObservedOperation::new(OperationRequest::Other);
         operation.begin_attempt(step.phase, fence, step.attempts.count);
         observed.operations.insert(number, operation);
-        return Ok(LeaseKind::Body(number));
+        return Ok(kind);
     };
     require!(
         !operation.is_done,
@@ -244,10 +248,7 @@ fn begin_step(
     );
     check_attempt(operation, step, (id, number), now)?;
     operation.begin_attempt(step.phase, fence, step.attempts.count);
-    Ok(match step.phase {
-        Phase::Body => LeaseKind::Body(number),
-        Phase::Probe => LeaseKind::Probe(number),
-    })
+    Ok(kind)
 }
 
 /// An attempt follows the last one, has what that has stored, and comes only if and when the step may be tried again.
@@ -367,6 +368,7 @@ impl ObservedOperation {
             is_undo_requested: false,
             undo_attempts: 0,
             key: None,
+            has_read_key: false,
             saved: None,
             progress: None,
             outputs: Vec::new(),

@@ -4,15 +4,20 @@ mod outcomes;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    iter::Peekable,
     sync::Arc,
 };
 
 use holdfast_scheduler::{
     effect::Effect,
-    entry::{OperationKind, StepSpec},
+    entry::{ClientCommand, LetterAction, Operation, OperationKind, StepSpec},
     ids::{Generation, OperationNo, RequestId, RunId, Ticket},
+    reply::Outcome,
     rows::{Key, Row, TypedRows},
-    values::outgoing::{OutgoingKey, OutgoingRequest},
+    values::{
+        dead_letter::DeadLetter,
+        outgoing::{OutgoingKey, OutgoingRequest},
+    },
 };
 
 use super::{
@@ -46,6 +51,24 @@ pub(super) struct Sent {
     operation: Option<(Generation, OperationNo)>,
 }
 
+impl Observation<'_> {
+    /// The dead letters that a person retries, and that their entity had sent itself.
+    fn letters_sent_again(&self) -> impl Iterator<Item = &DeadLetter> {
+        let is_retry = matches!(
+            self.client_commands().next(),
+            Some((ClientCommand::ChangeDeadLetters(change), _)) if change.action == LetterAction::Retry
+        );
+        self.writes
+            .iter()
+            .filter_map(move |write| match (&write.before, &write.after) {
+                (Some(Row::DeadLetter(letter)), None) if is_retry && letter.outgoing.is_some() => {
+                    Some(&**letter)
+                }
+                _ => None,
+            })
+    }
+}
+
 impl InvariantChecker {
     /// Compares the new rows with the operations of the entry, and checks the keys of these operations.
     ///
@@ -59,26 +82,23 @@ impl InvariantChecker {
             .new_rows(entry)?
             .into_iter()
             .partition(|(_, request)| request.undo_attempt.is_some());
-        let mut rows = rows.into_iter();
+        let mut rows = rows.into_iter().peekable();
         if let Some(sent) = repeated {
             self.check_sent_again(sent, rows.next())?;
         }
+        for letter in entry.letters_sent_again() {
+            self.check_letter_sent_again(letter, rows.next())?;
+        }
         for (id, generation, row) in entry.new_journal_rows() {
+            self.follow_outcomes_of_calls(id, generation, row);
             for operation in &row.operations {
-                let number = operation.number;
+                if let OperationKind::Handle(request) = &operation.kind {
+                    self.tries
+                        .begin_handler(id, generation, operation.number, &request.id);
+                }
                 if let OperationKind::Step(step) = &operation.kind {
-                    let key = if leaves(id, step) {
-                        let sent = self.check_sent(id, step, rows.next())?;
-                        sent.operation = is_awaited(step).then_some((generation, number));
-                        Some(sent.request.source.clone())
-                    } else {
-                        let run = self
-                            .open_runs
-                            .get(id)
-                            .filter(|run| run.step(number).is_some() || run.undo(number).is_some());
-                        run.map(|run| run.key_source(number))
-                    };
-                    self.check_key_of_step(id, operation, step, key.as_ref())?;
+                    let at_once = entry.outcome_at_once(id, row, operation.number);
+                    self.check_step((id, generation), (operation, step), at_once, &mut rows)?;
                 }
                 let commit = entry.sent_commit(row, operation);
                 for request in commit.iter().flat_map(|commit| &commit.requests) {
@@ -106,6 +126,70 @@ impl InvariantChecker {
             self.check_sent_undo(undo, entry)?;
         }
         self.check_in_flight(entry)
+    }
+
+    /// `at_once` is the outcome that the step has got together with its row in the journal.
+    fn check_step<'a>(
+        &mut self,
+        (id, generation): (&RunId, Generation),
+        (operation, step): (&Operation, &StepSpec),
+        at_once: Option<&Outcome>,
+        rows: &mut Peekable<impl Iterator<Item = NewRow<'a>>>,
+    ) -> Result<(), Violation> {
+        let number = operation.number;
+        let is_sent_by_step = |(_, request): &NewRow<'_>| {
+            is_of_step(request, id, step)
+                && step
+                    .inherited_key
+                    .as_deref()
+                    .is_none_or(|key| *key == request.source)
+        };
+        let taken = at_once.filter(|_| match &step.request {
+            None => true,
+            Some(_) if is_awaited(step) => leaves(id, step),
+            Some(_) => !rows.peek().is_some_and(is_sent_by_step),
+        });
+        let key = if leaves(id, step) && taken.is_none() {
+            let sent = self.check_sent(id, step, rows.next())?;
+            sent.operation = is_awaited(step).then_some((generation, number));
+            Some(sent.request.source.clone())
+        } else {
+            let run = self
+                .open_runs
+                .get(id)
+                .filter(|run| run.generation == generation)
+                .filter(|run| run.step(number).is_some() || run.undo(number).is_some());
+            run.map(|run| run.key_source(number))
+        };
+        self.check_call((id, generation), (operation, step), key.as_ref(), taken)?;
+        self.check_key_of_step(id, operation, step, key.as_ref())
+    }
+
+    /// The retry of a send that no run has taken is the next try of the same request.
+    fn check_letter_sent_again(
+        &mut self,
+        letter: &DeadLetter,
+        row: Option<NewRow<'_>>,
+    ) -> Result<(), Violation> {
+        let row = row.filter(|(_, request)| {
+            letter.outgoing.as_ref().is_some_and(|first| {
+                (&request.spec.run, &request.source, &request.input)
+                    == (&first.spec.run, &first.source, &letter.input)
+                    && request.spec.this_try.number > first.spec.this_try.number
+            })
+        });
+        let Some((key, request)) = row else {
+            return Err(Violation::new(
+                "outgoing",
+                format!("{letter:?} was not sent again"),
+            ));
+        };
+        let sent = Sent {
+            request: OutgoingRequest::clone(request),
+            operation: None,
+        };
+        self.outgoing.in_flight.insert(key, sent);
+        Ok(())
     }
 
     /// The rows that the entry has added, in the order in which they are delivered if they are due together.
@@ -139,12 +223,8 @@ impl InvariantChecker {
         step: &StepSpec,
         row: Option<NewRow<'_>>,
     ) -> Result<&mut Sent, Violation> {
-        let is_of_step = |(_, request): &NewRow<'_>| {
-            request.sender == *sender
-                && Some(&request.spec) == step.request.as_ref()
-                && request.input == step.input
-        };
-        let Some((key, request)) = row.filter(is_of_step) else {
+        let Some((key, request)) = row.filter(|(_, request)| is_of_step(request, sender, step))
+        else {
             let description = format!(
                 "run {sender} has sent {:?} with {:?}, but the next row is {row:?}",
                 step.request, step.input
@@ -170,7 +250,7 @@ impl InvariantChecker {
         }))
     }
 
-    /// A restart sends a request that the termination has withdrawn under a new ID.
+    /// Before level `SECOND_TRIES`, a restart sends a request that the termination has withdrawn under a new ID.
     fn check_sent_again(
         &mut self,
         mut sent: Sent,
@@ -185,7 +265,6 @@ impl InvariantChecker {
         self.check_replaced_key(&request.sender, number, &request.source)?;
         sent.request.source = request.source.clone();
         self.outgoing.in_flight.insert(key, sent);
-        self.reached.push(Milestone::SentAgainAfterRestart);
         Ok(())
     }
 
@@ -279,6 +358,12 @@ impl InvariantChecker {
         }
         Ok(())
     }
+}
+
+fn is_of_step(request: &OutgoingRequest, sender: &RunId, step: &StepSpec) -> bool {
+    request.sender == *sender
+        && Some(&request.spec) == step.request.as_ref()
+        && request.input == step.input
 }
 
 fn is_awaited(step: &StepSpec) -> bool {

@@ -550,6 +550,7 @@ impl InvariantChecker {
         operation.may_have_happened &= !matches!(late, Some(LeaseKind::Body(_)));
         if let AttemptOutcome::Done(output) = outcome {
             operation.outputs.push(output.clone());
+            operation.has_read_key = result.has_read_key;
         }
         match (kind, outcome) {
             (Some(LeaseKind::Probe(_)), AttemptOutcome::Absent) => {

@@ -30,6 +30,7 @@ use super::{
         violation::{Violation, require},
     },
     InvariantChecker, Observation,
+    entities::begins_request_again,
 };
 
 const DAY: Millis = Millis::from_secs(24 * 3600);
@@ -49,13 +50,14 @@ impl InvariantChecker {
         for (id, inbox) in &mut self.requests.inboxes {
             inbox.begin_entry(self.open_runs.get(id));
             inbox.keeps_letters = keeps_letters(id, self.requests.level);
+            inbox.level = self.requests.level;
         }
         for (command, reply) in entry.client_commands() {
             match (command, reply) {
                 (_, Reply::Quarantined) => {}
                 (ClientCommand::SendRequest(send), _) => self.follow_request(send, reply)?,
                 (ClientCommand::WithdrawRequest(withdrawal), Reply::Done) => {
-                    self.inbox(&withdrawal.run).withdraw(&withdrawal.id);
+                    self.inbox(&withdrawal.run).withdraw(withdrawal);
                 }
                 _ => {}
             }
@@ -68,6 +70,11 @@ impl InvariantChecker {
         for (id, _, row) in entry.new_journal_rows() {
             if let Some(inbox) = self.requests.inboxes.get_mut(id) {
                 follow_row(inbox, row, entry);
+            }
+        }
+        for id in accounts::IDS.map(RunId::from_stored) {
+            if let Some(letter) = entry.undelivered_letter(&id) {
+                self.inbox(&id).keep_undelivered(letter);
             }
         }
         self.follow_ends(entry);
@@ -92,12 +99,17 @@ impl InvariantChecker {
         inboxes.try_for_each(|(id, inbox)| check_states(id, inbox, entry))
     }
 
+    pub(super) fn level(&self) -> FeatureLevel {
+        self.requests.level
+    }
+
     pub(super) fn inbox(&mut self, id: &RunId) -> &mut Inbox {
         let inbox = self.requests.inboxes.entry(id.clone());
         inbox.or_insert_with(|| {
             let mut inbox = Inbox::default();
             inbox.begin_entry(self.open_runs.get(id));
             inbox.keeps_letters = keeps_letters(id, self.requests.level);
+            inbox.level = self.requests.level;
             inbox
         })
     }
@@ -131,6 +143,7 @@ impl InvariantChecker {
             "request {id} to run {run} got the reply {reply:?}"
         );
         if is_repeat {
+            inbox.note_repeat(send);
             return Ok(());
         }
         if has_started_run {
@@ -255,6 +268,9 @@ fn follow_row(inbox: &mut Inbox, row: &JournalRow, entry: &Observation<'_>) {
             }
             _ => {}
         }
+    }
+    if begins_request_again(row) {
+        inbox.begin_again();
     }
     // A note shows that the report of an unreadable input has counted. The generator makes at most one in an Advance.
     let note = row.note.as_deref().unwrap_or_default();

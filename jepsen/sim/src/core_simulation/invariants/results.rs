@@ -1,18 +1,18 @@
 //! Invariants of results: what was accepted is stored, and runs get and return nothing else.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 use bytes::Bytes;
 use holdfast_scheduler::{
     entry::{
-        Advance, AttemptOutcome, ClientCommand, CompleteStep, OperationKind, Report, RunAction,
-        StatedOutcome, StepResult,
+        Advance, AttemptOutcome, ClientCommand, CompleteStep, Operation, OperationKind, Report,
+        RunAction, StatedOutcome, StepResult,
     },
     ids::{OperationNo, RunId},
     reply::{AdvanceOutcome, Advanced, End, JournalRow, Outcome, Reply, Status},
     rows::{Key, Row},
     time::Millis,
-    values::run::FinishedRun,
+    values::{outgoing::RequestTry, run::FinishedRun},
 };
 
 use super::{
@@ -178,7 +178,7 @@ pub(super) fn check_accepted(
         .filter(|operation| !operation.is_ending());
     let stored = rows.iter().flat_map(|row| &row.operations);
     require!(
-        stored.eq(requested),
+        stored.map(as_requested).eq(requested.cloned()),
         "S1",
         "the journal of {id} lacks operations of Advance {}",
         advance.number
@@ -200,6 +200,22 @@ pub(super) fn check_accepted(
         run.last_delivery
     );
     Ok(())
+}
+
+/// An operation of the journal without what it has inherited from an earlier try.
+fn as_requested(operation: &Operation) -> Operation {
+    let mut operation = operation.clone();
+    match &mut operation.kind {
+        OperationKind::Step(step) => {
+            step.inherited_key = None;
+            if let Some(request) = &mut step.request {
+                Arc::make_mut(request).this_try = RequestTry::default();
+            }
+        }
+        OperationKind::Map(map) => map.inherited_keys.clear(),
+        _ => {}
+    }
+    operation
 }
 
 /// The outputs of items are stored later, together with others.

@@ -54,7 +54,7 @@ impl Generator {
     }
 
     /// One sender with many sends lets them overtake each other.
-    fn send_from_other_partition(&mut self) -> Result<(), Violation> {
+    pub(super) fn send_from_other_partition(&mut self) -> Result<(), Violation> {
         let (account, handler) = (self.random_account(), self.random_handler());
         let mut request = self.request_to_account(&account, handler);
         request.sender = Some(Sender {
@@ -66,7 +66,7 @@ impl Generator {
             .map(drop)
     }
 
-    fn change_dead_letter(&mut self) -> Result<(), Violation> {
+    pub(super) fn change_dead_letter(&mut self) -> Result<(), Violation> {
         let run = self.random_account();
         let letters = views::dead_letters_of(self.group().rows(), &run, BatchPlace(0))
             .expect("memory can be read");

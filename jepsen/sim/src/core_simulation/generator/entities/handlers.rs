@@ -15,7 +15,7 @@ use super::{Generator, accounts, handlers_of, payload};
 pub(super) struct Offer {
     /// `None` for the initial state.
     balance: Option<i64>,
-    requests: Vec<HandledRequest>,
+    pub(super) requests: Vec<HandledRequest>,
 }
 
 impl Generator {
@@ -50,7 +50,7 @@ impl Generator {
     }
 
     /// The requests that the driver may end next.
-    fn offer_of(&self, run: &Run) -> Offer {
+    pub(super) fn offer_of(&self, run: &Run) -> Offer {
         let mut offer = self.entities.offers[&run.id].clone();
         if let Some(open) = run.request_in_progress() {
             offer.requests = vec![self.read_request(&run.id, open)];

@@ -67,7 +67,7 @@ impl Generator {
         }
     }
 
-    fn restart(&mut self, run: RunId, from: RestartPoint) -> Result<(), Violation> {
+    pub(super) fn restart(&mut self, run: RunId, from: RestartPoint) -> Result<(), Violation> {
         let request = self.unique_request();
         self.apply_client_command(ClientCommand::RestartRun(RestartRun { run, from, request }))
             .map(drop)

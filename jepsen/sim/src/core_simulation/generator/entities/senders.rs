@@ -19,6 +19,9 @@ impl Generator {
         &mut self,
         run: &Run,
     ) -> Vec<OperationKind> {
+        if let Some(operations) = self.operations_of_try(run) {
+            return operations;
+        }
         if run.entity.is_some() {
             return self.operations_of_account(run);
         }
@@ -80,7 +83,7 @@ impl Generator {
         }
     }
 
-    fn new_step(&mut self, run: &Run) -> StepSpec {
+    pub(super) fn new_step(&mut self, run: &Run) -> StepSpec {
         let mut earlier = self.entities.steps.iter();
         let named = earlier.rfind(|((id, _), step)| *id == run.id && step.key_name.is_some());
         if let Some((_, step)) = named.filter(|_| self.dice.chance(25)) {
@@ -152,7 +155,7 @@ impl Generator {
         }
     }
 
-    fn key_name(&mut self, percent: u64) -> Option<String> {
+    pub(super) fn key_name(&mut self, percent: u64) -> Option<String> {
         let has_name = self.dice.chance(percent);
         has_name.then(|| self.dice.pick_text(&KEY_NAMES).to_owned())
     }

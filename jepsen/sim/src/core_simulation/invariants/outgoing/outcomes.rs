@@ -2,8 +2,9 @@
 
 use holdfast_codec::wire::relay;
 use holdfast_scheduler::{
-    entry::{ClientCommand, RequestReply},
+    entry::{ClientCommand, RequestReply, SettleOutgoing},
     ids::{OperationNo, RequestId, RunId},
+    levels,
     reply::{Outcome, Rejected, Reply},
     rows::{Key, TypedRows},
     values::{outgoing::OutgoingRequest, request::RequestOutcome},
@@ -12,7 +13,7 @@ use holdfast_scheduler::{
 use super::{
     InvariantChecker, Milestone, Observation, Sent, Violation, is_awaited, leaves, require,
 };
-use crate::core_simulation::accounts::NAMESPACE;
+use crate::core_simulation::{accounts::NAMESPACE, invariants::ObservedRun};
 
 impl InvariantChecker {
     /// This needs the runs as they were before the entry. Returns a request that has to be sent again.
@@ -42,9 +43,51 @@ impl InvariantChecker {
             return self.check_no_outcomes(entry).map(|()| None);
         }
         if matches!(code_of(reply), Some("TIMED_OUT" | "RUN_ENDED")) {
-            self.spend_key(&request.sender, request.source.named, entry);
+            self.follow_withdrawn(&sent, entry);
+        }
+        if sent.operation.is_none() && request.spec.send_after.is_some() {
+            self.follow_undelivered(request, settle, entry)?;
         }
         self.check_sender(sent, reply, entry)
+    }
+
+    /// A request that no function has received needs another ID, unless a second try continues it.
+    fn follow_withdrawn(&mut self, sent: &Sent, entry: &Observation<'_>) {
+        let (id, key) = (&sent.request.sender, sent.request.source.named);
+        let is_restarted = self.open_runs.get(id).is_some_and(|run| {
+            run.tries.is_second
+                && sent
+                    .operation
+                    .is_none_or(|(generation, _)| generation != run.generation)
+        });
+        if is_restarted {
+            self.allow_new_key(id, key);
+        } else if sent.request.spec.this_try.number == 0 {
+            self.spend_key(id, key, entry);
+        }
+    }
+
+    /// An entity keeps exactly those of its sends that neither were handled nor are dead letters of their receivers.
+    fn follow_undelivered(
+        &mut self,
+        request: &OutgoingRequest,
+        settle: &SettleOutgoing,
+        entry: &Observation<'_>,
+    ) -> Result<(), Violation> {
+        let id = &request.sender;
+        let is_lost = code_of(&settle.reply).is_some() && !settle.is_dead_letter;
+        let is_kept = is_lost
+            && self.level() >= levels::REFUSED_SENDS_KEPT
+            && self.runs.get(id).is_some_and(ObservedRun::is_entity)
+            && entry.has_data(id);
+        let letter = entry.undelivered_letter(id);
+        require!(
+            letter.map(|letter| &letter.input) == is_kept.then_some(&request.input),
+            "dead letters",
+            "{request:?} was settled with {:?}, and its sender keeps {letter:?}",
+            settle.reply
+        );
+        Ok(())
     }
 
     fn note_exceptions(&mut self, entry: &Observation<'_>) {
@@ -88,43 +131,37 @@ impl InvariantChecker {
             return Ok(());
         }
         let (run, id) = &call;
-        let known = self
-            .inbox(run)
-            .known
-            .get(id)
-            .filter(|known| !known.may_be_sent_again());
+        let known = self.inbox(run).known.get(id);
+        let this_try = request.spec.this_try.number;
+        if known.is_some_and(|known| {
+            known
+                .outcomes_since(this_try)
+                .any(|outcome| is_reported_as(outcome, reply))
+        }) {
+            return Ok(());
+        }
+        let known = known.filter(|known| !known.may_be_sent_again() || this_try < known.try_number);
         if known.is_some_and(|known| known.earlier_refusals.contains(reply)) {
             return Ok(());
         }
-        let outcome = known.and_then(|known| known.outcome.clone());
-        let (is_same, milestone) = match outcome.clone() {
-            Some(RequestOutcome::Replied(value)) => {
-                (*reply == RequestReply::Value(value), Milestone::SentReplied)
-            }
-            Some(RequestOutcome::Refused { code, message }) => (
-                *reply == RequestReply::Refusal { code, message },
-                Milestone::SentRefused,
-            ),
-            Some(RequestOutcome::Withdrawn | RequestOutcome::NotReceived(_)) => (
-                matches!(code, Some("TIMED_OUT" | "RUN_ENDED" | "NOT_FOUND")),
-                Milestone::SentWithdrawn,
-            ),
-            Some(RequestOutcome::Unanswered(_) | RequestOutcome::UnansweredAtFold) => {
-                (code == Some("UNANSWERED"), Milestone::SentUnanswered)
-            }
-            None => {
-                let description = format!(
-                    "request {id} was settled with {reply:?}, but {run} may still handle it"
-                );
-                return Err(Violation::new("outgoing", description));
-            }
+        let Some(outcome) = known.and_then(|known| known.outcome.clone()) else {
+            let description =
+                format!("request {id} was settled with {reply:?}, but {run} may still handle it");
+            return Err(Violation::new("outgoing", description));
         };
         require!(
-            is_same,
+            is_reported_as(&outcome, reply),
             "outgoing",
             "request {id} was settled with {reply:?}, but has the outcome {outcome:?} at {run}"
         );
-        self.reached.push(milestone);
+        self.reached.push(match outcome {
+            RequestOutcome::Replied(_) => Milestone::SentReplied,
+            RequestOutcome::Refused { .. } => Milestone::SentRefused,
+            RequestOutcome::Withdrawn | RequestOutcome::NotReceived(_) => Milestone::SentWithdrawn,
+            RequestOutcome::Unanswered(_) | RequestOutcome::UnansweredAtFold => {
+                Milestone::SentUnanswered
+            }
+        });
         Ok(())
     }
 
@@ -159,6 +196,7 @@ impl InvariantChecker {
         };
         let id = &sent.request.sender;
         let is_ending = self.open_runs.get(id).is_none_or(|run| run.is_ending());
+        let may_be_sent_again = generation.0 > 1 && self.level() < levels::SECOND_TRIES;
         let run = self.run_mut(id, generation);
         let operation = run.and_then(|run| run.operations.get_mut(&number));
         let operation = operation.expect("the sender has this operation");
@@ -173,7 +211,7 @@ impl InvariantChecker {
         let is_right = match (&got[..], reply) {
             ([], _) if entry.is_terminated(id) => true,
             ([], RequestReply::Refusal { .. }) if is_given_up => true,
-            ([], _) if generation.0 > 1 && code_of(reply) == Some("TIMED_OUT") => {
+            ([], _) if may_be_sent_again && code_of(reply) == Some("TIMED_OUT") => {
                 return Ok(Some(sent));
             }
             ([(run, operation, outcome)], _) if (*run, *operation) == (id, number) => match outcome
@@ -223,6 +261,24 @@ impl InvariantChecker {
 
 pub(super) fn id_of(request: &OutgoingRequest) -> RequestId {
     RequestId::from_stored(&relay::message(NAMESPACE, request).request_id)
+}
+
+fn is_reported_as(outcome: &RequestOutcome, reply: &RequestReply) -> bool {
+    match outcome.clone() {
+        RequestOutcome::Replied(value) => *reply == RequestReply::Value(value),
+        RequestOutcome::Refused { code, message } => {
+            *reply == RequestReply::Refusal { code, message }
+        }
+        RequestOutcome::Withdrawn | RequestOutcome::NotReceived(_) => {
+            matches!(
+                code_of(reply),
+                Some("TIMED_OUT" | "RUN_ENDED" | "NOT_FOUND")
+            )
+        }
+        RequestOutcome::Unanswered(_) | RequestOutcome::UnansweredAtFold => {
+            code_of(reply) == Some("UNANSWERED")
+        }
+    }
 }
 
 /// Nodes add to the message of a dead letter.

@@ -10,7 +10,7 @@ use std::{
 use bytes::Bytes;
 use holdfast_scheduler::{
     bounds,
-    entry::{RequestReply, SendRequest},
+    entry::{RequestReply, SendRequest, WithdrawRequest},
     ids::{Digest, FeatureLevel, Name, OperationNo, RequestId},
     levels,
     reply::{Outcome, Status},
@@ -41,6 +41,7 @@ pub struct Inbox {
     pub reached: Vec<Milestone>,
     /// Whether the run is an entity, at a level with dead letters.
     pub keeps_letters: bool,
+    pub level: FeatureLevel,
     arrivals: u64,
 }
 
@@ -65,6 +66,12 @@ pub struct KnownRequest {
     pub is_dead_letter: bool,
     /// The outcomes that it has had before its retries.
     pub earlier_refusals: Vec<RequestReply>,
+    /// The highest try of its sender that has arrived.
+    pub try_number: u32,
+    /// The outcomes that a higher try has replaced, each with the highest try that could read it.
+    earlier_tries: Vec<(u32, RequestOutcome)>,
+    /// Whether its handler has begun, and a person has let it begin again.
+    is_resumed: bool,
 }
 
 impl KnownRequest {
@@ -72,19 +79,77 @@ impl KnownRequest {
     pub fn may_be_sent_again(&self) -> bool {
         matches!(self.outcome, Some(RequestOutcome::NotReceived(_))) && !self.has_started_run
     }
+
+    /// The replaced outcomes that the relay may have read for this try.
+    pub fn outcomes_since(&self, try_number: u32) -> impl Iterator<Item = &RequestOutcome> {
+        let earlier = self.earlier_tries.iter();
+        earlier.filter_map(move |(last, outcome)| (try_number <= *last).then_some(outcome))
+    }
+
+    /// A higher try gets another outcome only if the first was no reply, and if nothing unknown may have happened.
+    fn is_tried_again_by(&self, try_number: u32, is_entity: bool) -> bool {
+        let may_change = match &self.outcome {
+            None | Some(RequestOutcome::Replied(_) | RequestOutcome::UnansweredAtFold) => false,
+            Some(RequestOutcome::Unanswered(_)) => is_entity,
+            Some(
+                RequestOutcome::Refused { .. }
+                | RequestOutcome::Withdrawn
+                | RequestOutcome::NotReceived(_),
+            ) => true,
+        };
+        try_number > self.try_number && may_change && !self.is_dead_letter
+    }
+
+    fn end_try(&mut self) {
+        let outcome = self.outcome.clone();
+        self.earlier_tries
+            .extend(outcome.map(|outcome| (self.try_number, outcome)));
+    }
 }
 
 /// What callers do.
 impl Inbox {
     pub fn is_repeat(&self, send: &SendRequest) -> bool {
         let known = self.known.get(&send.id);
-        known.is_some_and(|known| send.start.is_none() || !known.may_be_sent_again())
+        known.is_some_and(|known| {
+            self.try_of(send) > known.try_number
+                || send.start.is_none()
+                || !known.may_be_sent_again()
+        }) && !self.is_second_try(send)
+    }
+
+    fn try_of(&self, send: &SendRequest) -> u32 {
+        let sender = send
+            .sender
+            .as_ref()
+            .filter(|_| self.level >= levels::SECOND_TRIES);
+        sender.map_or(0, |sender| sender.this_try.number)
+    }
+
+    fn is_second_try(&self, send: &SendRequest) -> bool {
+        let known = self.known.get(&send.id);
+        known.is_some_and(|known| known.is_tried_again_by(self.try_of(send), self.keeps_letters))
+    }
+
+    /// A try that takes the outcome of an earlier one makes all lower ones late.
+    pub fn note_repeat(&mut self, send: &SendRequest) {
+        let try_number = self.try_of(send);
+        if let Some(known) = self.known.get_mut(&send.id) {
+            self.reached
+                .extend((try_number < known.try_number).then_some(Milestone::LateTry));
+            known.try_number = known.try_number.max(try_number);
+        }
     }
 
     pub fn has_other_request_with_id_of(&self, send: &SendRequest) -> bool {
         let known = self.known.get(&send.id);
-        let content = known.and_then(|known| known.content.as_ref());
-        content.is_some_and(|(name, digest)| *name != send.name || *digest != send.digest)
+        let Some(known) = known.filter(|known| self.try_of(send) <= known.try_number) else {
+            return false;
+        };
+        // A person may have said that a second try with another input is the same request.
+        known.content.as_ref().is_some_and(|(name, digest)| {
+            *name != send.name || (*digest != send.digest && known.try_number == 0)
+        })
     }
 
     pub fn has_room_for(&self, send: &SendRequest, level: FeatureLevel) -> bool {
@@ -103,7 +168,19 @@ impl Inbox {
     /// Returns what was known under this ID.
     fn note_arrival(&mut self, send: &SendRequest) -> Option<KnownRequest> {
         self.arrivals += 1;
+        let mut earlier_tries = Vec::new();
+        if self.is_second_try(send)
+            && let Some(first) = self.known.get_mut(&send.id)
+        {
+            first.end_try();
+            self.reached.push(Milestone::RequestTriedAgain);
+        }
+        if let Some(first) = self.known.get(&send.id) {
+            earlier_tries.clone_from(&first.earlier_tries);
+        }
         let known = KnownRequest {
+            try_number: self.try_of(send),
+            earlier_tries,
             content: Some((send.name.clone(), send.digest)),
             origin: Origin::of(send, self.arrivals, self.keeps_letters),
             ..KnownRequest::default()
@@ -134,17 +211,36 @@ impl Inbox {
     }
 
     pub fn arrive_after_end(&mut self, send: &SendRequest, status: Status) {
-        if !self.known.contains_key(&send.id) {
+        if !self.known.contains_key(&send.id) || self.is_second_try(send) {
             self.note_arrival(send);
             self.settle(&send.id, RequestOutcome::NotReceived(status));
         }
     }
 
     /// A withdrawal counts only if the request could still reach a function.
-    pub fn withdraw(&mut self, id: &RequestId) {
-        let known = self.known.get(id);
-        if (self.is_queued(id) && !self.is_retry(id))
-            || known.is_none_or(KnownRequest::may_be_sent_again)
+    pub fn withdraw(&mut self, withdrawal: &WithdrawRequest) {
+        let id = &withdrawal.id;
+        let try_number = if self.level >= levels::SECOND_TRIES {
+            withdrawal.try_number
+        } else {
+            0
+        };
+        let is_waiting = self.is_queued(id) && !self.is_retry(id);
+        let is_unknown = !self.known.contains_key(id);
+        let known = self.known.entry(id.clone()).or_default();
+        if try_number < known.try_number {
+            self.reached.push(Milestone::LateTry);
+            return;
+        }
+        let overtakes_try = known.is_tried_again_by(try_number, self.keeps_letters);
+        if overtakes_try {
+            known.end_try();
+        }
+        known.try_number = try_number;
+        if is_unknown
+            || overtakes_try
+            || (is_waiting && !known.is_resumed)
+            || known.may_be_sent_again()
         {
             self.settle(id, RequestOutcome::Withdrawn);
         }
@@ -177,6 +273,15 @@ impl Inbox {
         if let Some(open) = self.open.iter_mut().find(|open| open.id == *id) {
             open.receive = Some(operation);
             self.leave_to_person(id);
+        }
+    }
+
+    /// The request in progress keeps its place, and waits for its handler again.
+    pub fn begin_again(&mut self) {
+        for open in &mut self.open {
+            if open.receive.take().is_some() {
+                self.known.entry(open.id.clone()).or_default().is_resumed = true;
+            }
         }
     }
 
@@ -237,6 +342,7 @@ impl Inbox {
             let outcome = match open.receive {
                 _ if self.is_kept_at_end(&open.id) => dead_letters::stopped(status),
                 Some(_) => RequestOutcome::Unanswered(status),
+                None if self.known[&open.id].is_resumed => RequestOutcome::Unanswered(status),
                 None => RequestOutcome::NotReceived(status),
             };
             self.settle(&open.id, outcome);

@@ -4,10 +4,14 @@ use bytes::Bytes;
 use holdfast_scheduler::{
     entry::{ClientCommand, LetterAction, RequestReply, SendRequest},
     ids::{RequestId, RunId},
+    levels,
     reply::{Reply, Status},
     rows::{Key, Row},
     time::{Millis, Timestamp},
-    values::request::{RequestOutcome, Sender, SenderCall},
+    values::{
+        dead_letter::DeadLetter,
+        request::{RequestOutcome, Sender, SenderCall},
+    },
     views::AnyRun,
 };
 
@@ -29,6 +33,8 @@ pub(super) struct Origin {
     input: Bytes,
     arrival: u64,
     needs_person: bool,
+    /// Whether the entity has not received the request, but sent it.
+    is_undelivered: bool,
 }
 
 impl Origin {
@@ -38,6 +44,7 @@ impl Origin {
             input: send.input.clone(),
             arrival,
             needs_person: false,
+            is_undelivered: false,
         }
     }
 
@@ -95,6 +102,23 @@ impl Inbox {
         self.settle(&send.id, stopped(status));
     }
 
+    /// `outgoing` checks which sends an entity keeps.
+    pub fn keep_undelivered(&mut self, letter: &DeadLetter) {
+        let (code, message) = (letter.code.clone(), letter.message.clone());
+        let known = KnownRequest {
+            outcome: Some(RequestOutcome::Refused { code, message }),
+            is_dead_letter: true,
+            origin: Origin {
+                is_undelivered: true,
+                ..Origin::default()
+            },
+            ..KnownRequest::default()
+        };
+        self.known.insert(letter.id.clone(), known);
+        self.settled.insert(letter.id.clone());
+        self.reached.push(Milestone::LetterUndelivered);
+    }
+
     pub(super) fn leave_to_person(&mut self, id: &RequestId) {
         self.known
             .entry(id.clone())
@@ -116,8 +140,10 @@ impl Inbox {
         };
         match (&known.outcome, known.origin.run().cloned()) {
             (Some(RequestOutcome::Refused { code, .. }), sender) => {
+                let stays = !known.earlier_refusals.is_empty()
+                    && self.level >= levels::REFUSED_RETRIES_KEPT;
                 known.is_dead_letter = known.origin.is_send()
-                    || (sender.is_none() && (is_mistake(code) || code == STOPPED));
+                    || (sender.is_none() && (is_mistake(code) || code == STOPPED || stays));
                 self.reached
                     .extend(known.is_dead_letter.then_some(Milestone::LetterKept));
             }
@@ -140,7 +166,9 @@ impl Inbox {
         now: Timestamp,
     ) -> Result<(), Violation> {
         let mut by_hand = self.named_letters(run, entry, LetterAction::Retry);
-        for id in self.named_letters(run, entry, LetterAction::Discard) {
+        let mut discarded = self.named_letters(run, entry, LetterAction::Discard);
+        discarded.extend(by_hand.extract_if(.., |id| self.known[&*id].origin.is_undelivered));
+        for id in discarded {
             self.discard(&id);
         }
         for (position, id) in queued_by(run, entry) {
@@ -224,6 +252,7 @@ impl Inbox {
             .earlier_refusals
             .push(RequestReply::Refusal { code, message });
         known.is_dead_letter = false;
+        known.is_resumed = false;
         let (id, input) = (id.clone(), known.origin.input.clone());
         self.open_bytes += input.len() as u64;
         self.open.insert(
