@@ -27,6 +27,7 @@ use holdfast_scheduler::{
     reply::JournalRow,
     rows::{Key, KeyRange, MemRows, PrefixDepth, Row},
     time::{Millis, Timestamp},
+    values::outgoing::RequestTry,
 };
 use proptest::{prelude::*, sample::Index};
 use prost::Message;
@@ -103,8 +104,10 @@ fn read_as_requests(bytes: &[u8]) {
 /// have no retry policy.
 fn sendable(mut operation: Operation) -> Operation {
     match &mut operation.kind {
-        OperationKind::Step(spec) | OperationKind::Map(MapSpec { step: spec, .. }) => {
-            make_step_sendable(spec);
+        OperationKind::Step(spec) => make_step_sendable(spec),
+        OperationKind::Map(spec) => {
+            spec.inherited_keys.clear(); // only the journal has them
+            make_step_sendable(&mut spec.step);
         }
         OperationKind::Handle(request) => make_request_sendable(request),
         OperationKind::Commit(commit) => {
@@ -157,11 +160,13 @@ fn make_step_sendable(spec: &mut StepSpec) {
     spec.heartbeat = nonzero(spec.heartbeat);
     spec.inline &= spec.queue.is_none();
     spec.output_shape = None; // the driver knows it from the workflow's code
+    spec.inherited_key = None; // only the journal has it
     spec.key_name.take_if(|name| name.is_empty());
     if let Some(request) = &mut spec.request {
         let request = Arc::make_mut(request);
         request.only_starts &= request.workflow.is_some() && request.send_after.is_some();
         request.permitted.clear(); // the node sets them
+        request.this_try = RequestTry::default(); // `apply` sets it
         (spec.queue, spec.certainty) = (None, Certainty::AtLeastOnce);
         spec.limits.clear();
     }
@@ -223,7 +228,7 @@ proptest! {
             Key::MergedStart(_) => MergedStartRow, Key::NumberedStart(..) => NumberedStartRow,
             Key::NoticePace(_) => NoticePaceRow, Key::DeadLetter(..) => DeadLetterRow, Key::LetterSender(..) => LetterSenderRow,
             Key::RetrySweep => RetrySweepRow, Key::Losses(_) => LossesRow, Key::LossCounts(_) => LossCountsRow,
-            Key::UnindexedFrom => OutgoingKey
+            Key::UnindexedFrom => OutgoingKey, Key::Leftover(..) => LeftoverRow
         }
     }
 

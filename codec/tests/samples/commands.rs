@@ -410,6 +410,7 @@ fn later_commands() -> Vec<Command> {
         .chain(super::access::commands_of_people())
         .chain(super::triggers::commands())
         .chain(super::dead_letters::commands())
+        .chain(super::second_tries::commands())
         .collect()
 }
 

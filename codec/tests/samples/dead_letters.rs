@@ -7,9 +7,13 @@ use holdfast_scheduler::{
     ids::*,
     rows::{Key, NewestFirst, Row, StatusClass},
     time::Timestamp,
-    values::outgoing::RequestTry,
     values::{
-        dead_letter::*, entity::Entity, loss::*, outgoing::OutgoingKey, request::*, run::Mode,
+        dead_letter::*,
+        entity::Entity,
+        loss::*,
+        outgoing::{OutgoingKey, RequestTry},
+        request::*,
+        run::Mode,
     },
 };
 
@@ -61,8 +65,8 @@ pub fn commands() -> Vec<Command> {
         .collect()
 }
 
-fn letter(class: LetterClass) -> (Key, Row) {
-    let letter = DeadLetter {
+pub(super) fn letter(class: LetterClass) -> DeadLetter {
+    DeadLetter {
         id: request(),
         name: name("deposit"),
         input: bytes("500"),
@@ -79,7 +83,10 @@ fn letter(class: LetterClass) -> (Key, Row) {
         refused_by: Some(SessionId(4)),
         lasting_steps: vec!["wire".into()],
         outgoing: None,
-    };
+    }
+}
+
+pub(super) fn row_of(letter: DeadLetter) -> (Key, Row) {
     (
         Key::DeadLetter(run(), PLACE),
         Row::DeadLetter(Arc::new(letter)),
@@ -154,9 +161,9 @@ pub fn rows() -> Vec<(Key, Row)> {
         )
     };
     vec![
-        letter(LetterClass::ClientMistake),
-        letter(LetterClass::SendMistake),
-        letter(LetterClass::SendDecision),
+        row_of(letter(LetterClass::ClientMistake)),
+        row_of(letter(LetterClass::SendMistake)),
+        row_of(letter(LetterClass::SendDecision)),
         retrying_entity(),
         (
             Key::LetterSender(run(), payroll()),

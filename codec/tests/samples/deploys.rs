@@ -134,7 +134,7 @@ pub fn rows_restarted_from_a_failure() -> [(Key, Row); 2] {
     let unanswered = |again| UnansweredStep {
         key: step_key(),
         digest: Digest(9),
-        source,
+        source: source.clone(),
         again,
     };
     let mut open = full_run();
@@ -142,7 +142,7 @@ pub fn rows_restarted_from_a_failure() -> [(Key, Row); 2] {
     open.inherited = Inherited::new(Vec::new(), steps);
     open.driver.forge(|driver| {
         let last = driver.last_advance.as_mut().unwrap();
-        last.reply.grants[0].key_source = Some(source);
+        last.reply.grants[0].key_source = Some(source.clone());
     });
     let map = Map {
         begun: 9,

@@ -8,12 +8,10 @@ use holdfast_scheduler::{
     reply::JournalRow,
     rows::{Key, Row},
     time::{Millis, Timestamp},
-    values::outgoing::FailureOrigin,
-    values::outgoing::RequestTry,
     values::{
         entity::{Entity, StoredState, Sweep},
         named_key::{KeyName, NamedKey},
-        outgoing::{OutgoingKey, OutgoingRequest},
+        outgoing::{FailureOrigin, OutgoingKey, OutgoingRequest, RequestTry},
         request::{RequestInput, RequestNumbers},
         run::{Call, FinishedRun, KeySource, Mode, Run, VersionRow},
         step::AttemptState,

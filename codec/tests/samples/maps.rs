@@ -8,9 +8,9 @@ use holdfast_scheduler::{
     reply::{ItemOutcomes, JournalRow, Outcome},
     rows::{Key, Row},
     time::Millis,
-    values::outgoing::FailureOrigin,
     values::{
         map::Map,
+        outgoing::FailureOrigin,
         run::{FoldedJournal, Journal, JournalFields, Mode, Run, RunPart},
     },
 };

@@ -25,6 +25,7 @@ mod run_order;
 mod runs;
 mod saved_values;
 mod schedules;
+mod second_tries;
 mod stops_and_signals;
 mod triggers;
 mod warnings;

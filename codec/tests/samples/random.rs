@@ -10,6 +10,7 @@ mod entities;
 mod requests_and_streams;
 mod rows;
 mod schedules;
+mod second_tries;
 mod triggers;
 
 use bytes::Bytes;

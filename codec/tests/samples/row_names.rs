@@ -84,6 +84,7 @@ named!(KINDS, kind(Key),
     Key::LossExpiry(..) => "loss-expiry",
     Key::Delayed(..) => "delayed",
     Key::UnindexedFrom => "unindexed-from",
+    Key::Leftover(..) => "leftover",
     Key::PartitionCount => "partition-count",
 );
 named!(MODES, mode(Mode),
@@ -267,6 +268,7 @@ pub fn row_names(key: &Key, row: &Row) -> Vec<&'static str> {
         | Row::Losses(_)
         | Row::LossCounts(_)
         | Row::UnindexedFrom(_)
+        | Row::Leftover(_)
         | Row::Bytes(_)
         | Row::Signal(_)
         | Row::UndoableChild(_)

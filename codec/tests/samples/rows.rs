@@ -232,6 +232,7 @@ pub fn rows() -> Vec<(Key, Row)> {
     rows.push(super::access::row_with_people());
     rows.extend(super::triggers::rows());
     rows.extend(super::dead_letters::rows());
+    rows.extend(super::second_tries::rows());
     rows
 }
 

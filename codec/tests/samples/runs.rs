@@ -7,16 +7,15 @@ use holdfast_scheduler::{
     ids::*,
     reply::{AdvanceOutcome, Advanced, End, JournalRow, Outcome, StepGrant},
     time::{Millis, Timestamp},
-    values::outgoing::FailureOrigin,
-    values::run::Tries,
     values::{
         attribute::Attributes,
+        outgoing::FailureOrigin,
         request::OpenRequests,
         run::{
             CachedWorkflow, Children, Driver, DriverFields, DriverLease, FinishedRun,
             FoldedJournal, Inherited, Journal, JournalFields, LastAdvance, Mode, OpenKind,
             OpenOperation, OpenOperations, Recent, RecentFields, ResumeState, Run, RunPart,
-            SignalCounts, SignalCountsFields, StepFailures, TimeLimit, TimeLimitFields,
+            SignalCounts, SignalCountsFields, StepFailures, TimeLimit, TimeLimitFields, Tries,
             WorkerFailures, WorkerFailuresFields,
         },
         step::{AttemptState, Attempts, PendingUndo, Phase, Step, StepLease},

@@ -153,7 +153,7 @@ impl Choices {
             ClientCommand::WithdrawRequest(_) => ClientCommand::WithdrawRequest(WithdrawRequest {
                 run: self.run_id(),
                 id: self.request(),
-                try_number: 0,
+                try_number: self.n32(),
             }),
             ClientCommand::Emit(_) => ClientCommand::Emit(self.emit()),
             ClientCommand::RepairEntity(_) => ClientCommand::RepairEntity(self.repair_entity()),
@@ -344,7 +344,7 @@ impl Choices {
             run: self.run_id(),
             reason: self.text(),
             request: self.request(),
-            choice: None,
+            choice: self.maybe(Self::choice),
         }
     }
 
@@ -518,7 +518,7 @@ impl Choices {
             settle: self.flag(),
             enough: self.maybe(Self::n32),
             tolerated: self.maybe(Self::n32),
-            inherited_keys: Vec::new(),
+            inherited_keys: self.list(Self::item_keys),
         }
     }
 
@@ -549,7 +549,7 @@ impl Choices {
             key_name: self.maybe(Self::text),
             movable: self.n32().is_multiple_of(2),
             request: self.maybe(Self::request_spec),
-            inherited_key: None,
+            inherited_key: self.inherited_key(),
         }
     }
 

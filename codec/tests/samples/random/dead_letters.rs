@@ -1,9 +1,10 @@
 //! Random commands and rows of dead letters and losses.
 
+use std::sync::Arc;
+
 use holdfast_scheduler::{
     entry::*,
     ids::*,
-    values::outgoing::RequestTry,
     values::{
         dead_letter::*,
         loss::*,
@@ -18,7 +19,7 @@ impl Choices {
         Sender {
             run: self.run_id(),
             call: self.one_of(&[SenderCall::Request, SenderCall::Send, SenderCall::Start]),
-            this_try: RequestTry::default(),
+            this_try: self.request_try(),
         }
     }
 
@@ -35,6 +36,7 @@ impl Choices {
             LetterClass::ClientMistake,
             LetterClass::SendMistake,
             LetterClass::SendDecision,
+            LetterClass::ClientDecision,
         ])
     }
 
@@ -64,7 +66,7 @@ impl Choices {
             expires: self.maybe(Self::time),
             refused_by: self.maybe(Self::n64).map(SessionId),
             lasting_steps: self.list(Self::text),
-            outgoing: None,
+            outgoing: self.maybe(Self::outgoing).map(Arc::new),
         }
     }
 

@@ -5,8 +5,6 @@ use std::sync::Arc;
 use holdfast_scheduler::{
     entry::*,
     ids::*,
-    values::outgoing::FailureOrigin,
-    values::outgoing::RequestTry,
     values::{
         entity::{Entity, StoredState, Sweep},
         named_key::{KeyName, NamedKey},
@@ -119,7 +117,7 @@ impl Choices {
             send_after: self.maybe(Self::span),
             permitted: self.list(Self::name),
             only_starts: self.flag(),
-            this_try: RequestTry::default(),
+            this_try: self.request_try(),
         })
     }
 
@@ -149,7 +147,7 @@ impl Choices {
             key: self.outgoing_key(),
             reply: self.request_reply(),
             is_dead_letter: self.flag(),
-            origin: FailureOrigin::Decision,
+            origin: self.failure_origin(),
         }
     }
 

@@ -4,7 +4,6 @@ use holdfast_scheduler::{
     entry::*,
     ids::*,
     reply::Status,
-    values::request::WhichTry,
     values::{
         request::*,
         streams::{Batch, Stream, Streams, Writer},
@@ -73,7 +72,7 @@ impl Choices {
                 is_overtaken: choices.flag(),
                 source: choices.request_source(),
                 parent: choices.maybe(Self::parent),
-                which_try: WhichTry::First,
+                which_try: choices.which_try(),
             }),
             next: self.n64(),
             bytes: self.n64(),
@@ -90,9 +89,9 @@ impl Choices {
             number: self.n64(),
             outcome: self.maybe(Self::request_outcome),
             is_dead_letter: self.flag(),
-            has_leftovers: false,
-            is_mistake: false,
-            try_number: 0,
+            has_leftovers: self.flag(),
+            is_mistake: self.flag(),
+            try_number: self.n32(),
         }
     }
 

@@ -8,8 +8,6 @@ use holdfast_scheduler::{
     levels,
     reply::{AdvanceOutcome, Advanced, End, ItemOutcomes, JournalRow, Outcome, Status, StepGrant},
     rows::{Key, NewestFirst, RetentionClass, Row, StatusClass},
-    values::outgoing::FailureOrigin,
-    values::run::Tries,
     values::{
         api_keys::ApiKeys,
         attribute::Attributes,
@@ -152,6 +150,7 @@ impl Choices {
             Key::LossExpiry(..) => Key::LossExpiry(self.time(), self.run_id()),
             Key::Delayed(..) => Key::Delayed(self.run_id(), self.outgoing_key()),
             Key::UnindexedFrom => Key::UnindexedFrom,
+            Key::Leftover(..) => self.leftover_key(),
             Key::PartitionCount => Key::PartitionCount,
             Key::Streams(_) => Key::Streams(self.run_id()),
             Key::Batch(..) => Key::Batch(
@@ -362,6 +361,7 @@ impl Choices {
             Key::Losses(_) => Row::Losses(Arc::new(self.losses())),
             Key::LossCounts(_) => Row::LossCounts(Arc::new(self.loss_counts())),
             Key::UnindexedFrom => Row::UnindexedFrom(self.outgoing_key()),
+            Key::Leftover(..) => Row::Leftover(Arc::new(self.leftover())),
             Key::ClusterCallCount(..) | Key::KeyRound(..) | Key::PartitionCount => {
                 Row::Count(self.n32())
             }
@@ -499,7 +499,7 @@ impl Choices {
                 unanswered: self.list(Self::unanswered_step),
             }),
             children: self.children_of_run(),
-            tries: Tries::default(),
+            tries: self.tries(),
         }
     }
 
@@ -611,8 +611,8 @@ impl Choices {
             saved_by_step: self.maybe(Self::bytes),
             key: self.maybe(Self::named_key),
             is_request: self.flag(),
-            inherited_key: None,
-            is_unclear: false,
+            inherited_key: self.inherited_key(),
+            is_unclear: self.flag(),
         }
     }
 
@@ -637,7 +637,7 @@ impl Choices {
             generation: Generation(self.n32()),
             operation: self.operation_no(),
             named: self.maybe(Self::named_key),
-            owner: None,
+            owner: self.maybe(Self::run_id),
         }
     }
 
@@ -687,7 +687,7 @@ impl Choices {
         }
     }
 
-    fn end(&mut self) -> End {
+    pub(super) fn end(&mut self) -> End {
         match self.below(5) {
             0 => End::Completed(self.bytes()),
             1 => End::Failed {
@@ -744,7 +744,7 @@ impl Choices {
                 withdrawn: self.flag(),
                 attempts: self.attempts(),
                 key: self.maybe(Self::named_key),
-                inherited_key: None,
+                inherited_key: self.inherited_key(),
             })),
         };
         let key = self.step_key();
@@ -790,7 +790,7 @@ impl Choices {
                     journal: choices.folded_journal(),
                     has_undoable_children: choices.flag(),
                 }),
-                keyed_steps: Vec::new(),
+                keyed_steps: choices.list(Self::name),
             }),
             kept_for_parent: self.flag(),
             forgotten: self.flag(),
@@ -799,7 +799,7 @@ impl Choices {
             entity_state: self.maybe(Self::stored_state),
             merged_starts: self.n64(),
             kept_longer: self.span(),
-            key_owner: None,
+            key_owner: self.maybe(Self::run_id),
         }
     }
 
@@ -892,7 +892,7 @@ impl Choices {
         }
     }
 
-    fn outcome(&mut self) -> Outcome {
+    pub(super) fn outcome(&mut self) -> Outcome {
         match self.below(6) {
             5 => Outcome::Request {
                 name: self.name(),
@@ -904,7 +904,7 @@ impl Choices {
                 code: self.text(),
                 message: self.text(),
                 attempts: self.n32(),
-                origin: FailureOrigin::Decision,
+                origin: self.failure_origin(),
             },
             2 => Outcome::Fired,
             3 => Outcome::TimedOut,
