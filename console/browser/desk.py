@@ -92,5 +92,46 @@ class Account:
         return self.cents
 
 
+@hf.step
+def wire(order: dict[str, object], attempt: hf.Attempt) -> str:
+    return attempt.idempotency_key
+
+
+@hf.entity
+@dataclass
+class Payer:
+    note: str = ""
+
+    @hf.handler
+    async def annotate(self, cx: hf.Cx, note: str) -> None:
+        self.note = note
+
+    @hf.handler
+    async def settle(self, cx: hf.Cx, cents: int) -> None:
+        """Wires with the note, and is then refused unless the note says that the bill is approved."""
+        await cx.step(wire, {"cents": cents, "note": self.note}, at_most_once=True)
+        if "approved" not in self.note:
+            raise hf.Fail("NOT_APPROVED", "the bill is <not> approved")
+
+    @hf.handler
+    async def forward(self, cx: hf.Cx, to: str) -> None:
+        await cx.step(wire, {"to": to}, at_most_once=True)
+        await cx.request(to, Payer.convert, "EUR")
+
+    @hf.handler
+    async def convert(self, cx: hf.Cx, currency: str) -> None:
+        raise KeyError(currency)
+
+    @hf.handler
+    async def remind(self, cx: hf.Cx, to: str) -> None:
+        cx.send(to, Payer.settle, 60)
+
+
+@hf.workflow
+async def remit(cx: hf.Cx, name: str) -> None:
+    await cx.step(wire, {"to": name}, key_name="rent")
+    raise hf.Fail("LATE", "the rent is late")
+
+
 if __name__ == "__main__":
-    hf.serve(story, insert, basket, tally, Account, perform, queue="desk")
+    hf.serve(story, insert, basket, tally, remit, Account, Payer, perform, wire, queue="desk")

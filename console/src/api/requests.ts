@@ -30,7 +30,7 @@ export function sendRequest(runId: string, { id, name, input }: NewRequest): Pro
 
 /** Reports the status of a request until it has an outcome, or until `signal` is aborted. It outlasts failed nodes. */
 export async function followRequest(
-  sent: RequestStatus,
+  sent: Pick<RequestStatus, 'run_id' | 'id' | 'state'>,
   signal: AbortSignal,
   onStatus: (status: RequestStatus) => void,
 ) {
@@ -38,13 +38,24 @@ export async function followRequest(
   const path = pathWith('/runs/{id}/replies/{key}', params);
   for (let status = sent; isPending(status) && !signal.aborted; ) {
     try {
-      status = await statusFrom(send('get', path, {}, signal));
-      onStatus(status);
+      const current = await statusFrom(send('get', path, {}, signal));
+      status = current;
+      onStatus(current);
     } catch (error) {
       if (!isTemporary(error)) throw error;
       await pauseBeforeRetry();
     }
   }
+}
+
+/** The status of a queued request once it has an outcome, or when the time is over. `undefined` if no node has answered by then. */
+export async function outcomeWithin(run_id: string, id: string, ms: number) {
+  let last: RequestStatus | undefined;
+  const note = (status: RequestStatus) => {
+    last = status;
+  };
+  await followRequest({ run_id, id, state: 'queued' }, AbortSignal.timeout(ms), note).catch(() => {});
+  return last;
 }
 
 /** The state says whether it was in time. */

@@ -219,7 +219,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Queue dead letters again, with their IDs. A cause selects only those that workflows have sent. */
+        /** Queue dead letters again, with their IDs, or send them again if they have a `target_run_id`. A cause selects only those that workflows have sent. */
         post: operations["retry_dead_letters"];
         delete?: never;
         options?: never;
@@ -1976,7 +1976,7 @@ export interface components {
             partition: number;
             term: string;
         };
-        /** @description A request that an entity has refused, and keeps until it is retried or discarded. */
+        /** @description A request that an entity has refused, or has sent in vain. The entity keeps it until it is retried or discarded. */
         DeadLetter: {
             /** Format: date-time */
             arrived: string;
@@ -1991,6 +1991,8 @@ export interface components {
             input: unknown;
             /** @description What its handler has done, and no undo has taken back. */
             lasting_steps: string[];
+            /** @description Up to 20 operations that a retry inherits. It repeats everything else. */
+            leftovers: components["schemas"]["Leftover"][];
             message: string;
             /** @description Whether a program is wrong. Otherwise a handler or a person has refused it. */
             mistake: boolean;
@@ -2002,11 +2004,13 @@ export interface components {
             run_id: string;
             /** @description The run that has sent it. `null` for a client. */
             sender: string | null;
+            /** @description The run that has not taken it, if the entity has sent it. A retry sends it there again. `null` if the entity has refused it. */
+            target_run_id: string | null;
             /** @description Where the handler has failed if it has a bug, and if requested with `payloads=true`. */
             traceback: string | null;
             /**
              * Format: u-int32
-             * @description The version that has refused it.
+             * @description The version that has refused or sent it.
              */
             version: number;
             workflow: string;
@@ -2090,7 +2094,7 @@ export interface components {
             processes: string[];
         };
         /**
-         * @description What is known about an effect that happens again.
+         * @description What is known about the effect of an earlier call.
          * @enum {string}
          */
         EffectState: "done" | "unclear" | "failed" | "undone";
@@ -2444,6 +2448,11 @@ export interface components {
          * @enum {string}
          */
         IfEnded: "return_result" | "reject" | "new_generation" | "retry_failed";
+        /**
+         * @description What happens when a second try requests a leftover again.
+         * @enum {string}
+         */
+        Inheritance: "result" | "same_key" | "second_try" | "pause";
         /** @description An operation that the workflow code requested. */
         Intent: components["schemas"]["Asked"] & {
             /** @description Digest of the input with which a replay finds out whether the code has changed, if requested with `payloads=true`. */
@@ -2581,6 +2590,20 @@ export interface components {
              * @description How long to wait for a step: 30000 by default, which is the maximum.
              */
             wait_ms?: number | null;
+        };
+        /** @description An operation of an earlier try, which a second try recognizes by its key name, or by its name and its input. */
+        Leftover: {
+            inheritance: components["schemas"]["Inheritance"];
+            /** @description Its input, or the first item of a map. `null` if it has more than 4 KiB, in the preview of a restart, and in a list of dead letters without `payloads=true`. */
+            input: unknown;
+            /**
+             * Format: u-int32
+             * @description Names it in `same_as` when a run is resumed.
+             */
+            number: number;
+            /** @description Such as `step wire`, `request pay to account-ada` or `child run order-1~shipment`. */
+            operation: string;
+            state: components["schemas"]["EffectState"];
         };
         /** @description State of a limit in one partition. */
         Limit: {
@@ -3250,6 +3273,8 @@ export interface components {
             generation: number;
             /** @description ID of the request. */
             id: string;
+            /** @description Whether the request was refused because a program is wrong, and not by the decision of a handler or a person. */
+            mistake: boolean;
             /** @description `null` if the request was withdrawn before it had arrived. */
             name: string | null;
             refusal: components["schemas"]["Refusal"] | null;
@@ -3292,8 +3317,11 @@ export interface components {
             incomplete: boolean;
             /** @description Up to 10 child runs that do not run again, because they were repaired, or are detached and still open. */
             kept_child_runs: string[];
+            /** @description Up to 20 of these calls that inherit from the earlier generation if they have the same input or key name. With another input they get a new key, although the old effect may stand. */
+            leftovers: components["schemas"]["Leftover"][];
             /** @description Up to 10 child runs that cannot start again, because they are still open. */
             open_child_runs: string[];
+            /** @description The calls that the workflow makes again. They run with new idempotency keys, unless they are among the `leftovers`. */
             repeated: components["schemas"]["RepeatedEffect"][];
             /**
              * Format: u-int32
@@ -3309,6 +3337,18 @@ export interface components {
             from?: string | null;
             /** @description Repeat only what has failed or was undone, and what the workflow requested after it had seen that. Excludes `from`. */
             from_failure?: boolean;
+        };
+        /** @description Why a run is resumed, and what its `unmatched` call is. Without a choice, the run pauses again if that call still matches no leftover. */
+        ResumeRequest: {
+            /** @description The call is another effect, and gets a new key. Excludes `same_as`. */
+            as_new?: boolean;
+            /** @description Stored with the run. */
+            reason?: string | null;
+            /**
+             * Format: u-int32
+             * @description The call repeats the leftover with this number, and gets its idempotency key or its result.
+             */
+            same_as?: number | null;
         };
         /** @description A removed version. */
         Retired: {
@@ -3382,6 +3422,8 @@ export interface components {
              * @description Number of rows in the journal.
              */
             journal_rows: number;
+            /** @description Up to 20 operations of earlier tries that this one has not requested again. With `unmatched`, those that this call may repeat. Only in the response of `GET /runs/{id}`. */
+            leftovers: components["schemas"]["Leftover"][];
             /** @description What it has dropped or keeps as dead letters, the newest first. */
             losses: components["schemas"]["Loss"][];
             /** @description Completed steps that a termination left without their undo. */
@@ -3440,6 +3482,7 @@ export interface components {
             timeout: string | null;
             /** @description Undos that have to run before the run ends. */
             undos: components["schemas"]["OwedUndo"][];
+            unmatched: components["schemas"]["UnmatchedCall"] | null;
             /** @description Names of these signals, at most 8. */
             unread_signals: string[];
             /**
@@ -4048,6 +4091,13 @@ export interface components {
              * @description Time in the run ID. Without an offset it is in the time zone of the schedule. Defaults to now. Choose it yourself to be able to repeat the request safely. Required with an `Idempotency-Key`.
              */
             at?: string | null;
+        };
+        /** @description A call of a second try that has the name of a leftover, but another input. */
+        UnmatchedCall: {
+            /** @description Its input, or the first item of a map. `null` if it has more than 4 KiB. */
+            input: unknown;
+            /** @description Such as `step wire`. */
+            operation: string;
         };
         /** @description A stored value that the code of a version cannot read, or reads only in part. */
         UnreadableValue: {
@@ -6418,7 +6468,7 @@ export interface operations {
         };
         requestBody?: {
             content: {
-                "application/json": components["schemas"]["ChangeRequest"] | null;
+                "application/json": components["schemas"]["ResumeRequest"] | null;
             };
         };
         responses: {

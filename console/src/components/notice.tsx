@@ -37,6 +37,10 @@ export function notify(text: string) {
   show(text, false);
 }
 
+export function notifyOfError(text: string) {
+  show(text, true);
+}
+
 /** The user has seen them, and tries again or gives up. */
 export function dismissDialogErrors() {
   notices.value = notices.value.filter((notice) => !(notice.isError && isInDialog(notice)));

@@ -39,6 +39,7 @@ import { OpenRequests } from '../run/open-requests';
 import { Payloads } from '../run/payloads';
 import { Pending } from '../run/pending';
 import { Requests } from '../run/requests';
+import { SecondTry } from '../run/second-try';
 import { State } from '../run/state';
 import { StepPanel } from '../run/step-panel';
 import { Streams } from '../run/streams';
@@ -135,6 +136,7 @@ function RunDetails({ run, place, allEvents }: { run: Run; place: RunPlace; allE
       {approvals.map((approval) => (
         <ApprovalCard key={approval.signal} approval={approval} />
       ))}
+      {isCurrent && <SecondTry run={run} />}
       {isCurrent && <Losses run={run} />}
       {isCurrent && <Streams run={run} />}
       {refusal && <p class="error">Could not load the journal: {refusal}</p>}

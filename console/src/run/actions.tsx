@@ -110,7 +110,7 @@ export function StepActions({ run, rows, lane }: { run: Run; rows: JournalRow[];
   const failing = steps.find(isFailing);
   const settable = steps.filter(canBeSet);
   const canRestart = !run.entity && isEnded(run.status) && ['step', 'map', 'child'].includes(lane.kind);
-  // A restart from what has failed keeps the idempotency key of a step that may have taken effect.
+  // Without a key name, only a restart from what has failed keeps the key of a step that may have taken effect.
   const hasFailed = run.status !== 'completed' && lane.outcome !== 'done';
   const restart = <RestartDialog run={run} rows={rows} entry={hasFailed ? undefined : lane.entry} />;
   return (
@@ -145,7 +145,7 @@ function OpenRunActions({ run, onRequest }: { run: Run; onRequest: () => void })
         </a>
       )}
       {isStuck && !run.diverged && !needsOutput && (
-        <Button class="primary" onClick={() => resume(id, changeRun)}>
+        <Button class={run.unmatched ? '' : 'primary'} onClick={() => resume(id, changeRun)}>
           Resume
         </Button>
       )}

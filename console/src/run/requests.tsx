@@ -17,7 +17,7 @@ import { plural } from '../lib/format/text';
 import { formatDuration } from '../lib/format/time';
 import { placeHref, type RunPlace } from '../lib/links/run-link';
 import { delayText, targetOf } from '../lib/run/journal';
-import { dataIn, type ListedRequest, type RequestData } from '../lib/run/request-history';
+import { dataIn, type ListedRequest, type RequestData, triesOf } from '../lib/run/request-history';
 import { requestStyle } from '../lib/run/requests';
 import { laneStatus } from '../lib/timeline/timeline';
 import { RequestActions } from './request-actions';
@@ -173,11 +173,37 @@ function Data({ name, value }: { name: string; value: unknown }) {
   );
 }
 
-function Operations({ request: { lanes, sends }, place }: { request: ListedRequest; place: RunPlace }) {
+function Operations({ request, place }: { request: ListedRequest; place: RunPlace }) {
+  const tries = triesOf(request);
+  const lists = tries.map((lanes, index) => (
+    <StepsOfTry
+      key={index}
+      title={tries.length > 1 ? `Steps of try ${index + 1}` : 'Steps'}
+      lanes={lanes}
+      sends={index === tries.length - 1 ? request.sends : []}
+      place={place}
+    />
+  ));
+  return (
+    <>
+      {lists}
+      {tries.length > 1 && (
+        <p class="hint">A step that takes the result of an earlier try completes without running.</p>
+      )}
+    </>
+  );
+}
+
+interface StepsProps extends Pick<ListedRequest, 'lanes' | 'sends'> {
+  title: string;
+  place: RunPlace;
+}
+
+function StepsOfTry({ title, lanes, sends, place }: StepsProps) {
   if (!lanes.length && !sends.length) return null;
   return (
     <div>
-      <h3>Steps</h3>
+      <h3>{title}</h3>
       <ul class="request-steps">
         {lanes.map((lane) => {
           const target = targetOf(lane.intent);

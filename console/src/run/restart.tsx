@@ -2,13 +2,15 @@
 
 import { useState } from 'preact/hooks';
 import { ApiError, change } from '../api/client';
-import type { JournalRow, RepeatedEffect, Run } from '../api/types';
+import type { JournalRow, Leftover, RepeatedEffect, Run } from '../api/types';
 import { useRead } from '../api/use-read';
 import { Dialog } from '../components/dialog';
 import { CHOOSE, type Option, SelectField } from '../components/fields';
+import { LeftoverList } from '../components/leftovers';
 import { Loaded } from '../components/loaded';
 import { perform } from '../components/notice';
 import { intentName } from '../lib/run/journal';
+import { mayBeInherited } from '../lib/run/leftovers';
 
 /** The choice that repeats only what has failed. Steps are chosen by `#` and their entry. */
 const FAILURE = 'failure';
@@ -54,16 +56,12 @@ export function RestartDialog({ run: { id, status }, rows, entry }: Props) {
       {isRefused && <p class="restart-effects">This is not possible: {preview.error?.message}.</p>}
       {choice && !isRefused && (
         <Loaded reading={preview} what="what runs again">
-          {({ repeated, incomplete, kept_child_runs, open_child_runs }) => (
+          {({ repeated, incomplete, kept_child_runs, open_child_runs, leftovers = [] }) => (
             <div class="restart-effects">
               <p>{repeated.length ? 'These steps run again:' : 'No step runs again.'}</p>
               <ul>
-                {repeated.map(({ name, state, entry, count, child_run, failed_items }) => (
-                  <li key={entry + state}>
-                    {child_run ?? name} #{entry}
-                    {count > 1 && ` and ${count - 1} more`}
-                    {failed_items.length > 0 && `, ${itemsOf(failed_items, count)}`}: {STATES[state]}
-                  </li>
+                {repeated.map((effect) => (
+                  <Repeated key={effect.entry + effect.state} effect={effect} leftovers={leftovers} />
                 ))}
               </ul>
               {kept_child_runs.map((child) => (
@@ -73,11 +71,32 @@ export function RestartDialog({ run: { id, status }, rows, entry }: Props) {
                 <p key={child}>Child run {child} is still open, so it cannot start again.</p>
               ))}
               {incomplete && <p>Others may run again, because the journal is incomplete.</p>}
+              {leftovers.length > 0 && (
+                <>
+                  <p class="restart-effects">
+                    These are taken over if they have the same input or key name. Otherwise they get a new
+                    key, although the old effect may stand.
+                  </p>
+                  <LeftoverList leftovers={leftovers} />
+                </>
+              )}
             </div>
           )}
         </Loaded>
       )}
     </Dialog>
+  );
+}
+
+function Repeated({ effect, leftovers }: { effect: RepeatedEffect; leftovers: Leftover[] }) {
+  const { name, state, entry, count, child_run, failed_items } = effect;
+  return (
+    <li>
+      {child_run ?? name} #{entry}
+      {count > 1 && ` and ${count - 1} more`}
+      {failed_items.length > 0 && `, ${itemsOf(failed_items, count)}`}: {STATES[state]}
+      {mayBeInherited(effect, leftovers) && ', unless it is taken over'}
+    </li>
   );
 }
 

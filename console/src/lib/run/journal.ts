@@ -52,6 +52,10 @@ export function journalContext(
     const { entry } = intent;
     const rest = 'with the results before it';
     wording.set(`restarted from entry ${entry}, ${rest}`, `Restarted from ${intentName(intent)}, ${rest}`);
+    if (intent.kind === 'handle') {
+      const again = 'begins again, with the results that it has';
+      wording.set(`request ${intent.request.id} ${again}`, `Request ${intent.request.name} ${again}`);
+    }
     if (intent.kind !== 'step' || !intent.undo) continue;
     const { step, undo } = intent;
     wording.set(undoNote(undo, entry), `${step} undone by ${undo}`);

@@ -16,6 +16,8 @@ export interface ListedRequest {
   /** Why it was refused, or why it stays queued. */
   reason?: string | null;
   lanes: Lane[];
+  /** The entries at which the tries of its handler begin. */
+  beginnings?: number[];
   /** The requests that left with its commit. */
   sends: RequestTarget[];
 }
@@ -60,9 +62,13 @@ function requestsOfEntity(rows: JournalRow[], lanes: Lane[], { ended }: Run): Li
   const requests = new Map<string, ListedRequest>();
   for (const row of rows) {
     const isOver = row.intents.some(({ kind }) => kind === 'commit');
+    const handle = row.intents.find((intent) => intent.kind === 'handle');
     for (const { id, name, arrived, refusal, sends } of handledIn(row)) {
       const withReply = refusal ? 'refused' : 'replied';
       const withoutReply = ended ? 'unanswered' : 'received';
+      const beginnings = requests.get(id)?.beginnings ?? [];
+      // A dead letter that is retried comes after the requests that were handled since.
+      requests.delete(id);
       requests.set(id, {
         id,
         name,
@@ -73,11 +79,22 @@ function requestsOfEntity(rows: JournalRow[], lanes: Lane[], { ended }: Run): Li
         outcomeRow: isOver ? row.seq : undefined,
         reason: refusal && failureText(refusal),
         lanes: byScope.get(`@${id}`) ?? [],
+        beginnings:
+          handle?.request.id === id && beginnings.at(-1) !== handle.entry
+            ? [...beginnings, handle.entry]
+            : beginnings,
         sends: sends.flatMap(({ target }) => target ?? []),
       });
     }
   }
   return [...requests.values()];
+}
+
+/** The operations of each try of a request. */
+export function triesOf({ lanes, beginnings = [] }: ListedRequest): Lane[][] {
+  if (beginnings.length < 2) return [lanes];
+  const tryOf = (lane: Lane) => beginnings.findLastIndex((entry, index) => index === 0 || entry < lane.entry);
+  return beginnings.map((_, index) => lanes.filter((lane) => tryOf(lane) === index));
 }
 
 /** The lane of an undo comes after that of its step, and has the same entry. */

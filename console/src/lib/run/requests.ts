@@ -20,7 +20,7 @@ export function requestStyle(state: State): BadgeStyle {
   return { label: state.replace('_', ' '), icon, tone };
 }
 
-export function isPending({ state }: RequestStatus): boolean {
+export function isPending({ state }: Pick<RequestStatus, 'state'>): boolean {
   return state === 'queued' || state === 'received';
 }
 

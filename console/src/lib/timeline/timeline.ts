@@ -159,8 +159,8 @@ export function lanesOf(
       const lane = laneOf(intent, row);
       if (lane) lanes.set(intent.entry, lane);
       if (lane?.to === null) sinceCommit.push(intent.entry);
-      if (intent.kind === 'commit') {
-        // What a handler has left open ends with its request.
+      if (intent.kind === 'commit' || intent.kind === 'handle') {
+        // What a handler has left open ends with its request. One that begins again has no commit before that.
         withdraw(lanes, sinceCommit, row);
         sinceCommit = [];
       }
