@@ -545,6 +545,9 @@ fn check_operation(
     if let OperationKind::Map(spec) = &operation.kind {
         run.next_operation += spec.items;
     }
+    if let OperationKind::Handle(_) = &operation.kind {
+        run.step_keys.clear(); // a resumed handler begins again without a commit
+    }
     require!(
         run.step_keys.insert(operation.key.clone()),
         "S25",

@@ -20,6 +20,7 @@ use super::{
     },
     InvariantChecker, LeaseKind, Observation,
     leases::run_in,
+    tries::is_tried_again,
 };
 
 /// Tells the effects of one step in one run apart.
@@ -46,6 +47,8 @@ pub(super) struct ObservedKeys {
     current: BTreeMap<(Name, Call), NamedKey>,
     /// The keys that no further step may get.
     spent: Vec<NamedKey>,
+    /// Those among them of requests that no function has received. A higher try of such a request may still have one.
+    not_received: Vec<NamedKey>,
     /// The keys that may change, because a withdrawn step with an undo or a withdrawn request has them.
     withdrawn: Vec<NamedKey>,
     /// The keys of failed steps, which may change in the next attempt of a child.
@@ -128,6 +131,16 @@ impl InvariantChecker {
         }
     }
 
+    pub(super) fn spend_key_of_request(
+        &mut self,
+        id: &RunId,
+        key: Option<NamedKey>,
+        entry: &Observation<'_>,
+    ) {
+        self.spend_key(id, key, entry);
+        self.keys_of(id).not_received.extend(key);
+    }
+
     pub(super) fn allow_new_key(&mut self, id: &RunId, key: Option<NamedKey>) {
         self.keys_of(id).withdrawn.extend(key);
     }
@@ -160,7 +173,7 @@ impl InvariantChecker {
         if step.inherited_key.is_some() || (is_handled_again && step.key_name.is_none()) {
             let source = source.or(step.inherited_key.as_deref());
             return source.map_or(Ok(()), |source| {
-                self.check_key_of_second_try(id, operation.number, source)
+                self.check_key_of_second_try(id, operation.number, step, source)
             });
         }
         let of_handler = request.map(|request| Call::Step(request, operation.key.occurrence));
@@ -181,12 +194,15 @@ impl InvariantChecker {
         &mut self,
         id: &RunId,
         number: OperationNo,
+        step: &StepSpec,
         source: &KeySource,
     ) -> Result<(), Violation> {
+        let keys = self.keys_of(id);
+        let is_usable = |key| {
+            !keys.spent.contains(&key) || (is_tried_again(step) && keys.not_received.contains(&key))
+        };
         require!(
-            source
-                .named
-                .is_none_or(|key| !self.keys_of(id).spent.contains(&key)),
+            source.named.is_none_or(is_usable),
             "keys",
             "operation {number} of run {id} got a key that was undone or withdrawn"
         );

@@ -167,7 +167,7 @@ impl Calls {
     }
 }
 
-fn is_tried_again(step: &StepSpec) -> bool {
+pub(super) fn is_tried_again(step: &StepSpec) -> bool {
     step.request
         .as_ref()
         .is_some_and(|spec| spec.this_try.number > 0)

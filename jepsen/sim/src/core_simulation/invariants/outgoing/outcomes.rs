@@ -63,7 +63,7 @@ impl InvariantChecker {
         if is_restarted {
             self.allow_new_key(id, key);
         } else if sent.request.spec.this_try.number == 0 {
-            self.spend_key(id, key, entry);
+            self.spend_key_of_request(id, key, entry);
         }
     }
 
