@@ -1,14 +1,17 @@
-//! `holdfast dead-letter`: lists, retries and discards the requests that entities have refused.
+//! `holdfast dead-letter`: lists, retries and discards the requests that entities have refused, or have sent in vain.
 
-use std::collections::BTreeMap;
+mod outcomes;
+
+use std::{collections::BTreeMap, time::Duration};
 
 use clap::builder::NonEmptyStringValueParser;
 use holdfast::{Client, ClientError, wire};
-use holdfast_proto::resources::dead_letters;
+use holdfast_proto::{forms, resources::dead_letters};
 
-use super::{completions::run_id_completer, listing::Limit};
+use self::outcomes::Retries;
+use super::{completions::run_id_completer, leftovers, listing::Limit};
 use crate::{
-    output::{self, Failure, Format, one_line, shell_word},
+    output::{self, Failure, Format, one_line, shell_operand, shell_word},
     progress::Progress,
     settings::Globals,
     terminal, time, words,
@@ -25,11 +28,17 @@ pub enum DeadLetter {
         after_help = "Examples:\n  holdfast dead-letter list\n  holdfast dead-letter list account-ada -o json"
     )]
     List(List),
-    /// Queue dead letters again, behind all open requests
+    /// Queue dead letters again, behind all open requests, and print the outcomes of those with ids
     #[command(
         after_help = "Examples:\n  holdfast dead-letter retry account-ada salary-3\n  holdfast dead-letter retry --cause 5f0c…"
     )]
-    Retry(Selection),
+    Retry {
+        #[command(flatten)]
+        selection: Selection,
+        /// Maximum time to wait for the outcomes
+        #[arg(long, default_value = "5s", conflicts_with = "cause", value_parser = forms::duration_or_seconds)]
+        within: Duration,
+    },
     /// Make the refusals of dead letters final
     #[command(
         after_help = "Examples:\n  holdfast dead-letter discard account-ada click-2 click-3\n  holdfast dead-letter discard --cause 5f0c… --yes"
@@ -82,10 +91,8 @@ impl DeadLetter {
         let client = super::client(globals).await?;
         match self {
             Self::List(list) => list.print(&client, globals.output).await,
-            Self::Retry(selection) => {
-                selection
-                    .change("Retried", |request| client.retry_dead_letters(request))
-                    .await
+            Self::Retry { selection, within } => {
+                selection.retry(&client, within, globals.output).await
             }
             Self::Discard { selection, yes } => {
                 if !yes && !selection.confirm_discard()? {
@@ -94,6 +101,7 @@ impl DeadLetter {
                 selection
                     .change("Discarded", |request| client.discard_dead_letters(request))
                     .await
+                    .map(drop)
             }
         }
     }
@@ -138,23 +146,25 @@ impl List {
             self.limit.report_more();
         }
         if format == Format::Table {
-            advice(&letters).iter().for_each(output::eprint);
+            advice(&letters, self.payloads)
+                .iter()
+                .for_each(output::eprint);
         }
         Ok(())
     }
 }
 
 fn cells(letter: &wire::DeadLetter) -> Vec<String> {
-    let sender = if letter.sender_run_id.is_empty() {
-        "a client"
-    } else {
-        &letter.sender_run_id
+    let sender = match (letter.sender_run_id.as_str(), letter.target_run_id.as_str()) {
+        ("", _) => "a client".to_owned(),
+        (sender, "") => sender.to_owned(),
+        (_, target) => format!("itself, sent to {target}"),
     };
     vec![
         letter.request_id.clone(),
         letter.run_id.clone(),
         letter.name.clone(),
-        sender.to_owned(),
+        sender,
         time::display(letter.refused_unix_ms),
         letter.refusal.clone().unwrap_or_default().code,
         if letter.automatic_retry {
@@ -168,13 +178,17 @@ fn cells(letter: &wire::DeadLetter) -> Vec<String> {
 }
 
 /// Each cause, with the commands for its dead letters.
-fn advice(letters: &[wire::DeadLetter]) -> Vec<String> {
-    let mut by_cause: BTreeMap<&str, Vec<&wire::DeadLetter>> = BTreeMap::new();
+fn advice(letters: &[wire::DeadLetter], payloads: bool) -> Vec<String> {
+    let mut by_cause: BTreeMap<(&str, bool), Vec<&wire::DeadLetter>> = BTreeMap::new();
     for letter in letters {
-        by_cause.entry(&letter.cause).or_default().push(letter);
+        let is_sent = !letter.target_run_id.is_empty();
+        by_cause
+            .entry((&letter.cause, is_sent))
+            .or_default()
+            .push(letter);
     }
     let mut lines = Vec::new();
-    for (cause, letters) in by_cause {
+    for ((cause, is_sent), letters) in by_cause {
         let wire::DeadLetter {
             workflow,
             version,
@@ -184,12 +198,24 @@ fn advice(letters: &[wire::DeadLetter]) -> Vec<String> {
             ..
         } = letters[0];
         let wire::Failure { code, message } = refusal.clone().unwrap_or_default();
+        let what = if is_sent {
+            format!("has sent {name}, and no run has taken it")
+        } else {
+            format!("has refused {name}")
+        };
         lines.push(one_line(format!(
-            "{workflow}@v{version} has refused {name}: [{code}] {message}"
+            "{workflow}@v{version} {what}: [{code}] {message}"
         )));
         let mut add = |line: String| lines.push(format!("  {}", one_line(line)));
         if !lasting_steps.is_empty() {
             add(format!("not undone: {}", lasting_steps.join(", ")));
+        }
+        if is_sent {
+            add("a retry sends it again".to_owned());
+        } else {
+            inheritance(&letters, payloads)
+                .into_iter()
+                .for_each(&mut add);
         }
         if letters
             .iter()
@@ -203,13 +229,7 @@ fn advice(letters: &[wire::DeadLetter]) -> Vec<String> {
             .iter()
             .find(|letter| letter.sender_run_id.is_empty())
         {
-            let [run, id] = [&letter.run_id, &letter.request_id];
-            let dashes = if run.starts_with('-') || id.starts_with('-') {
-                "-- "
-            } else {
-                ""
-            };
-            let operands = format!("{dashes}{} {}", shell_word(run), shell_word(id));
+            let operands = operands(&letter.run_id, &letter.request_id);
             add(format!(
                 "to retry one that its client has not sent again: holdfast dead-letter retry {operands}"
             ));
@@ -221,7 +241,67 @@ fn advice(letters: &[wire::DeadLetter]) -> Vec<String> {
     lines
 }
 
+/// What a retry takes over and what it repeats, for the first of these dead letters that has leftovers.
+fn inheritance(letters: &[&wire::DeadLetter], payloads: bool) -> Vec<String> {
+    let mut inheriting = letters.iter().filter(|letter| !letter.leftovers.is_empty());
+    let Some(first) = inheriting.next() else {
+        return vec!["a retry runs the whole handler again".to_owned()];
+    };
+    let (id, run) = (&first.request_id, &first.run_id);
+    let mut lines = vec![format!(
+        "a retry of {id} at {run} takes over these leftovers, and repeats everything else:"
+    )];
+    for leftover in &first.leftovers {
+        lines.push(format!("  {}", leftovers::describe(leftover)));
+        if payloads {
+            lines.push(format!("    input  {}", leftovers::input(&leftover.input)));
+        }
+    }
+    if first.leftovers.len() >= leftovers::LISTED_MAX {
+        lines.push("  there may be more".to_owned());
+    }
+    let others = inheriting.count();
+    if others > 0 {
+        let others = words::count(others, "more dead letter");
+        lines.push(format!("to see the leftovers of {others}, add -o json"));
+    }
+    lines
+}
+
+/// An entity and one of its requests, as they can be copied into a shell.
+fn operands(run: &str, id: &str) -> String {
+    let dashes = if run.starts_with('-') || id.starts_with('-') {
+        "-- "
+    } else {
+        ""
+    };
+    format!("{dashes}{} {}", shell_word(run), shell_word(id))
+}
+
 impl Selection {
+    async fn retry(self, client: &Client, within: Duration, format: Format) -> Result<(), Failure> {
+        let run = self.id.clone().unwrap_or_default();
+        let call = |request| client.retry_dead_letters(request);
+        if self.cause.is_none() {
+            let retries = Retries::read(client, &run, &self.request_ids).await?;
+            self.change("Retried", call).await?;
+            retries.print_outcomes(within, format).await;
+            return Ok(());
+        }
+        if self.change("Retried", call).await? > 0 {
+            // The list has no filter for the cause, because another code gives a dead letter another one.
+            let list = match run.as_str() {
+                "" => "holdfast dead-letter list".to_owned(),
+                run => format!("holdfast dead-letter list {}", shell_operand(run)),
+            };
+            output::eprint(format!(
+                "Those that are refused again stay dead letters: {list}"
+            ));
+            output::eprint("Entities that wait for a person: holdfast run list --stuck");
+        }
+        Ok(())
+    }
+
     fn confirm_discard(&self) -> Result<bool, Failure> {
         let Some(cause) = &self.cause else {
             return Ok(true);
@@ -235,11 +315,12 @@ impl Selection {
         terminal::confirm("This will discard all dead letters with this cause. Continue?")
     }
 
+    /// Returns how many dead letters were changed.
     async fn change<F>(
         self,
         done: &str,
         call: impl Fn(wire::ChangeDeadLettersRequest) -> F,
-    ) -> Result<(), Failure>
+    ) -> Result<usize, Failure>
     where
         F: Future<Output = Result<wire::ChangeDeadLettersReply, ClientError>>,
     {
@@ -273,6 +354,6 @@ impl Selection {
                 "Left out {left} from clients, which may have sent them again. Retry those by their ids"
             ));
         }
-        Ok(())
+        Ok(changed)
     }
 }

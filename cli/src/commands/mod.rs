@@ -22,6 +22,7 @@ pub mod diverging;
 pub mod doctor;
 pub mod help;
 pub mod key;
+mod leftovers;
 mod level;
 pub mod limit;
 pub mod listing;

@@ -32,6 +32,7 @@ mod recover;
 mod reference;
 mod requests;
 mod restarts;
+mod second_tries;
 mod sites;
 mod streams;
 #[path = "../support/mod.rs"]

@@ -10,7 +10,7 @@ use holdfast::{
 use holdfast_proto::codes;
 
 use super::is_refused_by_run;
-use crate::{output, words};
+use crate::{commands::leftovers, output, words};
 
 /// Numbers of runs.
 #[derive(Default)]
@@ -27,6 +27,7 @@ pub(super) async fn describe(
     let mut steps: BTreeMap<String, Repeats> = BTreeMap::new();
     let (mut incomplete, mut other_version, mut refusals) = (0, 0, Vec::new());
     let (mut kept_children, mut open_children) = (Vec::new(), Vec::new());
+    let mut inherited = Vec::new();
     while let Some((run, preview)) = previews.next().await {
         let preview = match preview {
             Ok(preview) => preview,
@@ -41,7 +42,9 @@ pub(super) async fn describe(
         kept_children.extend(preview.kept_child_runs.first().cloned());
         open_children.extend(preview.open_child_runs.first().cloned());
         let mut of_run: BTreeMap<&str, Vec<EffectState>> = BTreeMap::new();
-        for effect in &preview.repeated {
+        let first_leftover = leftovers::of_restart(&preview).first().copied();
+        inherited.extend(first_leftover.map(leftovers::describe));
+        for leftovers::Repeated { effect, .. } in leftovers::repeated(&preview) {
             of_run.entry(&effect.name).or_default().push(effect.state());
         }
         for (step, states) in of_run {
@@ -60,6 +63,10 @@ pub(super) async fn describe(
     let deleted = ", because parts of the journal are deleted";
     warn(incomplete, "Other steps may run again for", deleted);
     warn(other_version, "The version of the workflow changes for", "");
+    if let Some(first) = inherited.first() {
+        let example = format!(", such as {}", output::one_line(first));
+        warn(inherited.len(), "Leftovers are taken over for", &example);
+    }
     if let Some(first) = kept_children.first() {
         let example = format!(", such as {first}");
         warn(kept_children.len(), "Child runs are kept for", &example);

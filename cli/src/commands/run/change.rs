@@ -1,7 +1,9 @@
 //! `holdfast run signal`, `cancel`, `pause` and the other commands that change a run, given by its full id.
 
+use std::num::NonZeroU32;
+
 use clap::builder::NonEmptyStringValueParser;
-use holdfast::{Client, Status, wire};
+use holdfast::{Choice, Client, Status, wire};
 
 use super::{EXPLAIN_TIMEOUT, explanation, restart::RestartOptions};
 use crate::{
@@ -51,9 +53,18 @@ pub enum Change {
     Pause(WithReason),
     /// Resume a paused or quarantined run
     #[command(
-        after_help = "Examples:\n  holdfast run resume order-17\n  holdfast run resume order-17 --reason fixed"
+        after_help = "Examples:\n  holdfast run resume order-17\n  holdfast run resume order-17 --reason fixed\n  holdfast run resume account-ada --same-as 1"
     )]
-    Resume(WithReason),
+    Resume {
+        #[command(flatten)]
+        change: WithReason,
+        /// The call for which it is paused repeats this leftover, and gets its key or its result
+        #[arg(long, value_name = "NUMBER", conflicts_with = "as_new")]
+        same_as: Option<NonZeroU32>,
+        /// The call for which it is paused is a new effect, and gets a new key
+        #[arg(long)]
+        as_new: bool,
+    },
     /// Delete a finished run and its child runs, with all of their data and their ids
     #[command(
         after_help = "Examples:\n  holdfast run delete order-17\n  holdfast run delete order-17 --reason 'ticket 4711' --yes"
@@ -110,7 +121,7 @@ impl Change {
             Self::Terminate { change, .. }
             | Self::Cancel(change)
             | Self::Pause(change)
-            | Self::Resume(change) => &change.run,
+            | Self::Resume { change, .. } => &change.run,
         };
         &run.id
     }
@@ -148,7 +159,7 @@ impl Change {
             Self::Cancel(_) => &[Status::Undoing],
             Self::Signal { .. }
             | Self::Terminate { .. }
-            | Self::Resume(_)
+            | Self::Resume { .. }
             | Self::Delete { .. }
             | Self::Restart { .. }
             | Self::Retry { .. } => &[],
@@ -192,8 +203,16 @@ impl Change {
                 let operand = shell_operand(id);
                 format!("Paused {id}. Resume with: holdfast run resume {operand}")
             }
-            Self::Resume(change) => {
-                let status = run.resume_because(&change.reason).await?;
+            Self::Resume {
+                change,
+                same_as,
+                as_new,
+            } => {
+                let same_as = same_as.map(|number| Choice::SameAs(number.get()));
+                let status = match same_as.or(as_new.then_some(Choice::New)) {
+                    Some(choice) => run.resume_with(choice, &change.reason).await?,
+                    None => run.resume_because(&change.reason).await?,
+                };
                 format!("Resumed {id}: {}", words::status(status))
             }
             Self::Delete { reason, yes, .. } => {

@@ -10,6 +10,7 @@ use holdfast_proto::{
 };
 
 use crate::{
+    commands::leftovers::{self, Repeated},
     commands::level::{self, level_of},
     commands::run_id::AnyRun,
     output::{self, Exit, Failure},
@@ -142,7 +143,9 @@ impl RestartOptions {
         for line in describe(from, preview) {
             output::eprint(line);
         }
-        let is_harmless = preview.repeated.is_empty() && preview.open_child_runs.is_empty();
+        let is_harmless = preview.repeated.is_empty()
+            && preview.leftovers.is_empty()
+            && preview.open_child_runs.is_empty();
         if self.yes || is_harmless || !terminal::is_interactive() {
             return Ok(true);
         }
@@ -155,11 +158,13 @@ fn is_refused(error: &ClientError, with: Code) -> bool {
 }
 
 fn describe(from: RestartFrom<'_>, preview: &wire::RestartPreview) -> Vec<String> {
-    let mut lines = vec![match preview.repeated.as_slice() {
+    let repeated = leftovers::repeated(preview);
+    let mut lines = vec![match repeated.as_slice() {
         [] => "No effect happens again.".to_owned(),
         _ => "These steps run again:".to_owned(),
     }];
-    lines.extend(preview.repeated.iter().map(describe_effect));
+    lines.extend(repeated.iter().map(describe_effect));
+    lines.extend(describe_leftovers(from, preview));
     lines.extend(preview.kept_child_runs.iter().map(|child| {
         format!("Child run {child} is kept and does not run again, unless it gets another input.")
     }));
@@ -180,8 +185,40 @@ fn describe(from: RestartFrom<'_>, preview: &wire::RestartPreview) -> Vec<String
     lines
 }
 
-fn describe_effect(effect: &wire::RepeatedEffect) -> String {
+fn describe_leftovers(from: RestartFrom<'_>, preview: &wire::RestartPreview) -> Vec<String> {
+    let listed = leftovers::of_restart(preview);
+    if listed.is_empty() {
+        return Vec::new();
+    }
+    let (recognized_by, other) = match from {
+        RestartFrom::Failure | RestartFrom::Earlier => (
+            "input or key name",
+            "Without a key name, a call with another input",
+        ),
+        _ => ("key name", "A call with another key name"),
+    };
+    let mut lines = vec![format!(
+        "The restart takes over these leftovers, if a call has the same {recognized_by}:"
+    )];
+    let described = listed.iter().map(|leftover| leftovers::describe(leftover));
+    lines.extend(described.map(|text| format!("  {}", output::one_line(text))));
+    if preview.leftovers.len() >= leftovers::LISTED_MAX {
+        lines.push("  There may be more, also among the steps above.".to_owned());
+    }
+    if listed
+        .iter()
+        .any(|leftover| leftover.state() != wire::EffectState::Undone)
+    {
+        lines.push(format!(
+            "{other} gets a new key, although the old effect may stand."
+        ));
+    }
+    lines
+}
+
+fn describe_effect(repeated: &Repeated<'_>) -> String {
     use wire::EffectState;
+    let effect = repeated.effect;
     let (name, entry) = (&effect.name, effect.entry);
     let calls = match effect.count {
         1 => format!("{name} (#{entry})"),
@@ -199,7 +236,12 @@ fn describe_effect(effect: &wire::RepeatedEffect) -> String {
         EffectState::Failed => "failed",
         EffectState::Undone => "undone, or not begun",
     };
-    format!("  {what}{}: {state}", describe_items(effect))
+    let exceptions = if repeated.has_exceptions {
+        ", except for the leftovers below"
+    } else {
+        ""
+    };
+    format!("  {what}{}: {state}{exceptions}", describe_items(effect))
 }
 
 /// Names the failed items of a map, as in `, items 3, 17`.
@@ -327,5 +369,38 @@ mod tests {
             lines[3].starts_with("Child run book is still open"),
             "{lines:?}"
         );
+    }
+
+    #[test]
+    fn a_preview_excepts_the_calls_that_take_their_results_and_tries_no_kept_child_again() {
+        use wire::{EffectState, Inheritance};
+        let leftover =
+            |operation: &str, state: EffectState, inheritance: Inheritance| wire::Leftover {
+                operation: operation.to_owned(),
+                state: state.into(),
+                inheritance: inheritance.into(),
+                ..Default::default()
+            };
+        let payments = wire::RepeatedEffect {
+            name: "request.pay".to_owned(),
+            state: EffectState::Done.into(),
+            count: 2,
+            ..Default::default()
+        };
+        let preview = wire::RestartPreview {
+            repeated: vec![payments],
+            kept_child_runs: vec!["fly".to_owned()],
+            leftovers: vec![
+                leftover("request pay to ada", EffectState::Done, Inheritance::Result),
+                leftover("child run fly", EffectState::Failed, Inheritance::SecondTry),
+            ],
+            ..Default::default()
+        };
+        let text = describe(RestartFrom::Failure, &preview).join("\n");
+        assert!(
+            text.contains("a second time, except for the leftovers below"),
+            "{text}"
+        );
+        assert!(!text.contains("second try"), "{text}");
     }
 }

@@ -8,7 +8,10 @@ use serde::Serialize;
 
 use super::{EXPLAIN_TIMEOUT, children, journal, streams};
 use crate::{
-    commands::run_id::{AnyRun, Generation},
+    commands::{
+        leftovers,
+        run_id::{AnyRun, Generation},
+    },
     json,
     output::{self, Failure, Format, escaped, one_line, shell_operand, shell_word},
     terminal, time, words,
@@ -19,6 +22,15 @@ const CHANGES_MAX: usize = 20;
 
 /// How many stuck steps get a command of their own. `run show` lists all.
 const STUCK_SHOWN_MAX: usize = 5;
+
+/// The stored reasons for which a step is held although it has had its effect.
+const DONE_WITHOUT_OUTPUT: [&str; 2] = [
+    "the step is done, but",
+    "it has completed in an earlier try",
+];
+
+/// Begins the leftover that stands for a try of which nothing is known. No call can be the same as it.
+const FORGOTTEN_TRY: &str = "what an earlier try has done";
 
 #[derive(clap::Args)]
 pub struct Include {
@@ -175,6 +187,8 @@ fn lines(run: &wire::RunDescription, payloads: bool) -> Vec<String> {
     lines.extend(super::overlap::lines(&summary));
     lines.extend(run.open.iter().map(open_entry));
     lines.extend(run.undos.iter().map(undo));
+    lines.extend(second_try_lines(run, payloads));
+    lines.extend(choice_lines(id, run));
     if run.signals_buffered > 0 {
         let (unread, names) = (run.signals_buffered, run.unread_signals.join(", "));
         lines.push(one_line(format!("signals  {unread} unread: {names}")));
@@ -189,6 +203,62 @@ fn lines(run: &wire::RunDescription, payloads: bool) -> Vec<String> {
         lines.push(cut);
     }
     lines
+}
+
+/// The call for which a second try is paused, and the leftovers that it has not claimed.
+fn second_try_lines(run: &wire::RunDescription, payloads: bool) -> Vec<String> {
+    let unmatched = run.unmatched.iter().map(|call| {
+        let operation = &call.operation;
+        let line = format!("unmatched  {operation}: it may repeat one of these leftovers");
+        (line, &call.input)
+    });
+    let listed = run.leftovers.iter().map(|leftover| {
+        let (number, text) = (leftover.number, leftovers::describe(leftover));
+        (format!("leftover  {number} {text}"), &leftover.input)
+    });
+    let lines = unmatched.chain(listed).flat_map(|(line, input)| {
+        let input = payloads.then(|| format!("  input  {}", leftovers::input(input)));
+        iter::once(line).chain(input)
+    });
+    lines.map(|line| escaped(&line)).collect()
+}
+
+/// The commands with which a person decides about an unmatched call.
+fn choice_lines(id: &str, run: &wire::RunDescription) -> Vec<String> {
+    if run.unmatched.is_none() {
+        return Vec::new();
+    }
+    let id = shell_operand(id);
+    let all = run.leftovers.iter();
+    let known: Vec<_> = all
+        .filter(|leftover| !leftover.operation.starts_with(FORGOTTEN_TRY))
+        .collect();
+    let number = match known.as_slice() {
+        [] => None,
+        [only] => Some(only.number.to_string()),
+        _ => Some("NUMBER".to_owned()),
+    };
+    // Options cannot follow the `--` that an id with a leading dash needs.
+    let command = |verb: &str, option: &str| {
+        if id.starts_with("-- ") {
+            return format!("holdfast run {verb} {option} {id}");
+        }
+        format!("holdfast run {verb} {id} {option}")
+    };
+    let same = number.map(|number| command("resume", &format!("--same-as {number}")));
+    let ways = [
+        Some(format!(
+            "to compare the inputs: {}",
+            command("show", "--payloads")
+        )),
+        same.map(|same| format!("if it is the same effect: {same}")),
+        Some(format!(
+            "if it is a new effect: {}",
+            command("resume", "--as-new")
+        )),
+    ];
+    let ways = ways.iter().flatten();
+    ways.map(|way| one_line(format!("choice  {way}"))).collect()
 }
 
 fn delayed_request(request: &wire::DelayedRequest) -> String {
@@ -268,6 +338,8 @@ pub(super) fn ways_to_continue(run: &wire::RunDescription) -> Vec<String> {
     let resume = format!("holdfast run resume {id}");
     let complete = |stuck: &Stuck| format!("holdfast step complete {id} {}", stuck.arguments);
     let mut ways = match stuck(run).as_slice() {
+        // A plain resume would pause again. The explanation has the commands for the choice.
+        [] if run.unmatched.is_some() => Vec::new(),
         [] if status == Status::Quarantined => vec![format!("once the cause is fixed: {resume}")],
         [] => vec![format!("to continue it: {resume}")],
         all if all.iter().any(|stuck| stuck.is_done) => {
@@ -371,7 +443,9 @@ fn stuck(run: &wire::RunDescription) -> Vec<Stuck> {
         let entry = item.unwrap_or(open.entry);
         let is_stuck = open.state == "held" || item.is_some_and(|item| item > 0);
         is_stuck.then(|| Stuck {
-            is_done: open.last_error.contains("the step is done, but"),
+            is_done: DONE_WITHOUT_OUTPUT
+                .iter()
+                .any(|reason| open.last_error.contains(reason)),
             ..describe(&open.name, entry, " JSON")
         })
     });
@@ -393,7 +467,10 @@ fn output_line(id: &str, run: &wire::RunDescription) -> String {
 
 fn warning(run: &wire::RunDescription, warning: &wire::Warning) -> String {
     let (left_out, reason) = (&warning.left_out, &warning.reason);
-    if left_out.starts_with("sent request ")
+    let not_left_out = ["sent request ", "earlier run ", "order of step "];
+    if not_left_out
+        .iter()
+        .any(|beginning| left_out.starts_with(beginning))
         || (run.entity.is_some() && left_out.starts_with("request "))
     {
         return one_line(format!("warning  {left_out}: {reason}"));

@@ -172,6 +172,7 @@ async fn the_http_api_keeps_its_promises() {
         runs::a_run_has_a_journal_views_and_an_explanation
         runs::a_repeated_change_with_the_same_key_has_no_further_effect
         requests::an_optional_body_may_be_null_or_an_empty_array_but_no_other
+        requests::only_the_resume_of_a_run_with_an_unmatched_call_takes_a_choice
         cluster::limits_and_current_versions_can_be_set_and_read
         cluster::a_setting_without_a_value_is_refused_and_stays_as_it_is
         cluster::a_share_of_new_runs_gets_another_version_which_cannot_be_retired_then

@@ -3,6 +3,7 @@
 use std::io::Write;
 
 use flate2::{Compression, write::GzEncoder};
+use holdfast_proto::v1;
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -196,4 +197,37 @@ pub(super) async fn an_optional_body_may_be_null_or_an_empty_array_but_no_other(
     for body in ["null", "[]"] {
         pause(body).await.has_status(200);
     }
+}
+
+pub(super) async fn only_the_resume_of_a_run_with_an_unmatched_call_takes_a_choice(api: &TestApi) {
+    api.start(0, "waits-choice").await.has_status(201);
+    let change = async |verb: &str, body: Value| {
+        api.post(1, &format!("/runs/waits-choice/{verb}"), body)
+            .await
+    };
+    let as_new = json!({ "as_new": true });
+    change("pause", as_new.clone())
+        .await
+        .has_problem(422, "HF3002");
+    let request = v1::ChangeRequest {
+        run_id: "waits-choice".into(),
+        request_id: "choice".into(),
+        same_as: 1,
+        ..Default::default()
+    };
+    let mut runs = v1::runs_client::RunsClient::new(api.cluster.channel(1));
+    let refused = runs.cancel(request).await.unwrap_err();
+    assert!(refused.message().starts_with("same_as: "), "{refused:?}");
+
+    change("pause", Value::Null).await.has_status(200);
+    for wrong in [
+        json!({ "same_as": 0 }),
+        json!({ "same_as": 1, "as_new": true }),
+    ] {
+        change("resume", wrong).await.has_problem(422, "HF3002");
+    }
+    let refused = change("resume", as_new).await.has_status(409);
+    let detail = refused.body["detail"].as_str().unwrap();
+    assert!(detail.contains("resume it without a choice"), "{detail}");
+    change("resume", Value::Null).await.has_status(200);
 }
