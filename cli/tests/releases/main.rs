@@ -8,6 +8,7 @@
 mod dead_letters;
 mod overlaps;
 mod requests_and_streams;
+mod second_tries;
 #[path = "../support/mod.rs"]
 mod support;
 mod upgrade;
