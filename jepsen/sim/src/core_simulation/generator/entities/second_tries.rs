@@ -30,6 +30,7 @@ pub(super) type Programs = BTreeMap<(RunId, Option<RequestId>), Vec<StepSpec>>;
 impl Generator {
     pub(super) fn add_second_tries(&mut self) -> Result<(), Violation> {
         self.end_earlier_work()?;
+        self.entities.steps.clear();
         self.entities.programs = Some(Programs::new());
         self.entities.mistakes_percent = *self.dice.pick(&[5, 40]);
         for _ in 0..ROUNDS {
@@ -48,6 +49,17 @@ impl Generator {
         }
         if self.dice.chance(20) {
             self.finish_all_runs()?;
+        } else if self.dice.chance(50) {
+            self.delete_open_runs()?;
+        }
+        Ok(())
+    }
+
+    /// Their leftovers have to go with them.
+    fn delete_open_runs(&mut self) -> Result<(), Violation> {
+        for run in self.open_runs() {
+            self.change_run(RunAction::Terminate, run.id.clone())?;
+            self.change_run(RunAction::Delete, run.id.clone())?;
         }
         Ok(())
     }
@@ -166,6 +178,14 @@ impl Generator {
             let handle = OperationKind::Handle(Box::new(first));
             return self.dice.chance(75).then(|| [vec![handle], calls].concat());
         }
+        // A function that was paused for a call requests it again.
+        let next = (run.id.clone(), run.journal.next_operation);
+        if run.tries.is_second
+            && let Some(call) = self.entities.steps.get(&next).cloned()
+            && self.dice.chance(80)
+        {
+            return Some(vec![OperationKind::Step(call)]);
+        }
         if !run.awaits_nothing() && self.dice.chance(85) {
             return Some(Vec::new());
         }
@@ -203,7 +223,7 @@ impl Generator {
             } else {
                 self.new_call(run)
             };
-            if call.key_name.is_none() && self.dice.chance(20) {
+            if call.key_name.is_none() && self.dice.chance(35) {
                 call.input = payload(&self.dice.between(1, 99).to_string());
             }
             calls.push(call);
@@ -219,6 +239,9 @@ impl Generator {
                 program.push(call.clone());
             }
         }
+        let first = run.journal.next_operation.0 + u32::from(run.is_between_requests());
+        let places = (first..).map(|number| (run.id.clone(), OperationNo(number)));
+        self.entities.steps.extend(places.zip(calls.clone()));
         calls.into_iter().map(OperationKind::Step).collect()
     }
 
