@@ -50,6 +50,13 @@ impl LeaseTimes {
         self.of(partition).send_replace(Some(time));
     }
 
+    #[cfg(feature = "testing")]
+    pub(super) fn forget_all(&self) {
+        for time in self.0.iter() {
+            time.send_replace(None);
+        }
+    }
+
     fn of(&self, partition: u32) -> &watch::Sender<Option<LeaseTime>> {
         &self.0[partition as usize - 1]
     }

@@ -236,6 +236,8 @@ impl RunningWorker {
     /// Ends the threads of this worker, as if its process had died. Its steps end with their runtime.
     #[cfg(feature = "testing")]
     pub(super) fn kill(self) {
+        // Those steps never report their end, so a watchdog would wait for them for a whole term.
+        self.parts.lease_times.forget_all();
         self.parts.closed.cancel();
         self.parts.executor.disconnect();
     }
