@@ -71,9 +71,8 @@ test('a restart says what it takes over, and a send that no run takes names that
   await page.goto(`${shop.api}/runs/rent`);
   await button(page, 'Restart…').click();
   await page.getByLabel('Restart from').selectOption('The beginning');
-  await expect(page.getByRole('dialog')).toContainText(
-    /happens twice, unless it is taken over.*Step wire.*the same idempotency key/,
-  );
+  await expect(page.getByRole('dialog')).toContainText(/Step wire.*the same idempotency key/);
+  await expect(page.getByRole('dialog')).not.toContainText('happens twice');
   await expectGoodLooks(page, 'restart-leftovers');
 
   await request('office', 'remind', 'rent');

@@ -8,9 +8,10 @@ use std::borrow::Cow;
 use crate::{
     commands::{calls::idempotency::digest, starts::change_schedule::digest_of},
     entry::{
-        AnswerKind, ChangeDeadLetters, ChangePeople, ChangeRun, ChangeSchedule, ClientCommand,
-        CompleteStep, EntityRepair, KeyChange, LetterAction, LimitSpec, MoveRun, PeopleChange,
-        RampVersion, RepairEntity, RestartRun, RetryNow, ScheduleChange, SetLimit, StatedOutcome,
+        AnswerKind, ChangeDeadLetters, ChangePeople, ChangeRun, ChangeSchedule, Choice,
+        ClientCommand, CompleteStep, EntityRepair, KeyChange, LetterAction, LimitSpec, MoveRun,
+        PeopleChange, RampVersion, RepairEntity, RestartRun, RetryNow, ScheduleChange, SetLimit,
+        StatedOutcome,
     },
     ids::{Digest, FeatureLevel, Name, RequestId, RunId, Version},
     large_payload, levels,
@@ -186,10 +187,18 @@ impl RunAction {
 
 fn of_change(action: RunAction, change: &ChangeRun) -> CommandInfo<'_> {
     let (name, kind, growth, _) = action.row();
-    let reason = change.reason.as_str();
+    let choice = change.choice.map(|choice| match choice {
+        Choice::SameAs(number) => format!("same as leftover {number}"),
+        Choice::New => "as a new effect".to_owned(),
+    });
+    let reason = match choice {
+        None => change.reason.clone(),
+        Some(choice) if change.reason.is_empty() => choice,
+        Some(choice) => format!("{choice}: {}", change.reason),
+    };
     let info = CommandInfo {
         growth,
-        ..of_run(name, &change.run).recorded(reason)
+        ..of_run(name, &change.run).recorded(reason.clone())
     };
     match kind {
         Some(kind) => info.once(kind, &change.request, &[reason.as_bytes()]),

@@ -338,3 +338,5 @@ pub const CAUGHT_FAILURES_REPORTED: FeatureLevel = RELEASE_0_6_0;
 pub const REFUSED_SENDS_KEPT: FeatureLevel = RELEASE_0_6_0;
 /// The dead letter of a client stays one if its retry is refused by a decision.
 pub const REFUSED_RETRIES_KEPT: FeatureLevel = RELEASE_0_6_0;
+/// A request that loses a race is reported also if its reply has arrived before it is withdrawn.
+pub const REPLIES_OF_LOSERS_REPORTED: FeatureLevel = RELEASE_0_6_0;

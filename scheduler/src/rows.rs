@@ -176,7 +176,7 @@ pub enum Key {
     Delayed(RunId, OutgoingKey),
     /// From here on, the requests of release 0.4.0 are missing in that index.
     UnindexedFrom,
-    /// What earlier tries of a run or of one of its requests have left, by name and in order. The request is empty for a run.
+    /// What earlier tries of a run or of one of its requests have left, by name and in order. A run has `Leftover::no_request`.
     Leftover(RunId, RequestId, Name, u32),
 }
 

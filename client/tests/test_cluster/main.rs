@@ -27,6 +27,7 @@ mod requests;
 mod restarts;
 mod retries;
 mod sdk_cases;
+mod second_tries;
 mod streams;
 mod time;
 mod trouble;

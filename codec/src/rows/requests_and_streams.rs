@@ -27,6 +27,7 @@ message! {
         14 => try_number,
         15 => is_mistake,
         16 => has_leftovers,
+        17 => knows_leftovers,
     }
     RequestInput { 1 => id, 2 => input, 100 => arrived, 101 => sender }
     RequestNumbers { 1 => oldest, 2 => next, 100 => remembered_for }

@@ -213,6 +213,7 @@ fn records() -> impl Iterator<Item = (Key, Row)> {
             outcome,
             is_dead_letter: false,
             has_leftovers: false,
+            knows_leftovers: false,
             is_mistake: false,
             try_number: 0,
         };

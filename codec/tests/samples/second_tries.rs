@@ -272,6 +272,7 @@ fn tried_request() -> (Key, Row) {
         try_number: 2,
         is_mistake: true,
         has_leftovers: true,
+        knows_leftovers: true,
         ..RequestRecord::new(Generation(1), BatchPlace(900))
     };
     (

@@ -1759,8 +1759,15 @@ export interface components {
         };
         /** @description Why a run is changed. */
         ChangeRequest: {
+            /** @description Only for a resume: the `unmatched` call is another effect, and gets a new key. Excludes `same_as`. */
+            as_new?: boolean;
             /** @description Stored with the run. */
             reason?: string | null;
+            /**
+             * Format: u-int32
+             * @description Only for a resume: the `unmatched` call repeats the leftover with this number, and gets its idempotency key or its result.
+             */
+            same_as?: number | null;
         };
         /** @description A changed run. */
         Changed: {
@@ -3337,18 +3344,6 @@ export interface components {
             from?: string | null;
             /** @description Repeat only what has failed or was undone, and what the workflow requested after it had seen that. Excludes `from`. */
             from_failure?: boolean;
-        };
-        /** @description Why a run is resumed, and what its `unmatched` call is. Without a choice, the run pauses again if that call still matches no leftover. */
-        ResumeRequest: {
-            /** @description The call is another effect, and gets a new key. Excludes `same_as`. */
-            as_new?: boolean;
-            /** @description Stored with the run. */
-            reason?: string | null;
-            /**
-             * Format: u-int32
-             * @description The call repeats the leftover with this number, and gets its idempotency key or its result.
-             */
-            same_as?: number | null;
         };
         /** @description A removed version. */
         Retired: {
@@ -6468,7 +6463,7 @@ export interface operations {
         };
         requestBody?: {
             content: {
-                "application/json": components["schemas"]["ResumeRequest"] | null;
+                "application/json": components["schemas"]["ChangeRequest"] | null;
             };
         };
         responses: {

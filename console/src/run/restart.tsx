@@ -2,7 +2,7 @@
 
 import { useState } from 'preact/hooks';
 import { ApiError, change } from '../api/client';
-import type { JournalRow, Leftover, RepeatedEffect, Run } from '../api/types';
+import type { JournalRow, RepeatedEffect, Run } from '../api/types';
 import { useRead } from '../api/use-read';
 import { Dialog } from '../components/dialog';
 import { CHOOSE, type Option, SelectField } from '../components/fields';
@@ -10,7 +10,6 @@ import { LeftoverList } from '../components/leftovers';
 import { Loaded } from '../components/loaded';
 import { perform } from '../components/notice';
 import { intentName } from '../lib/run/journal';
-import { mayBeInherited } from '../lib/run/leftovers';
 
 /** The choice that repeats only what has failed. Steps are chosen by `#` and their entry. */
 const FAILURE = 'failure';
@@ -61,7 +60,7 @@ export function RestartDialog({ run: { id, status }, rows, entry }: Props) {
               <p>{repeated.length ? 'These steps run again:' : 'No step runs again.'}</p>
               <ul>
                 {repeated.map((effect) => (
-                  <Repeated key={effect.entry + effect.state} effect={effect} leftovers={leftovers} />
+                  <Repeated key={effect.entry + effect.state} effect={effect} />
                 ))}
               </ul>
               {kept_child_runs.map((child) => (
@@ -88,14 +87,13 @@ export function RestartDialog({ run: { id, status }, rows, entry }: Props) {
   );
 }
 
-function Repeated({ effect, leftovers }: { effect: RepeatedEffect; leftovers: Leftover[] }) {
+function Repeated({ effect }: { effect: RepeatedEffect }) {
   const { name, state, entry, count, child_run, failed_items } = effect;
   return (
     <li>
       {child_run ?? name} #{entry}
       {count > 1 && ` and ${count - 1} more`}
       {failed_items.length > 0 && `, ${itemsOf(failed_items, count)}`}: {STATES[state]}
-      {mayBeInherited(effect, leftovers) && ', unless it is taken over'}
     </li>
   );
 }

@@ -48,7 +48,7 @@ use crate::{
     rows::{Fault, Key, Row, Rows, TypedRows},
     time::Timestamp,
     values::{
-        run::{DriverLease, LastAdvance, Run},
+        run::{DriverLease, LastAdvance, Mode, Run},
         step::truncated,
         warning::add_warnings,
     },
@@ -403,6 +403,18 @@ fn record_workflow_failure<R: Rows>(
             if panics >= PANICS_IN_A_ROW_MAX {
                 let text = truncated(text);
                 run.quarantine(format!("its function panicked {panics} times: {text}"));
+            } else if let Mode::Paused {
+                reason,
+                by_system: true,
+                ..
+            } = &mut run.mode
+                && !advance.results.is_empty()
+                && context.level >= levels::SECOND_TRIES
+            {
+                // A panic stops the steps beside it, and one that is at most once then pauses the run, after each resume.
+                *reason = truncated(&format!(
+                    "its function has panicked, and {reason}; the panic: {text}"
+                ));
             }
         }
     }

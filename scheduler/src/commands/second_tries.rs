@@ -21,7 +21,8 @@ use self::collect::EndedTry;
 use crate::{
     apply_context::ApplyContext,
     bounds,
-    ids::{Name, RequestId, RunId},
+    entry::OperationKind,
+    ids::{Name, RequestId, RunId, Seq},
     levels, losses,
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows, TypedRows},
     values::{
@@ -37,7 +38,6 @@ const SHOWN_MAX: usize = 20;
 #[derive(Debug, Clone)]
 pub struct Tried {
     run: RunId,
-    /// Empty for a run.
     request: RequestId,
 }
 
@@ -46,7 +46,7 @@ pub type Numbered = (u32, Arc<Leftover>);
 
 impl Tried {
     pub fn run(run: &RunId) -> Self {
-        Self::request(run, &RequestId::from_stored(""))
+        Self::request(run, &Leftover::no_request())
     }
 
     pub fn request(run: &RunId, request: &RequestId) -> Self {
@@ -85,21 +85,30 @@ impl Tried {
         })
     }
 
-    /// The leftovers that no try has claimed, in their order.
-    pub fn unclaimed<R: ReadRows + ?Sized>(&self, rows: &R) -> Result<Vec<Numbered>, Fault> {
+    /// Up to this many leftovers that no try has claimed, in their order.
+    pub fn unclaimed<R: ReadRows + ?Sized>(
+        &self,
+        rows: &R,
+        count_max: usize,
+    ) -> Result<Vec<Numbered>, Fault> {
         let mut all = Vec::new();
         rows.scan(&self.range(&Leftover::any_name()), &mut |key, row| {
             if let (Key::Leftover(.., number), Row::Leftover(leftover)) = (key, row) {
                 all.push((number, leftover));
             }
-            true
+            all.len() < count_max
         })?;
         all.sort_by_key(|(number, _)| *number);
         Ok(all)
     }
 
+    /// The first of them, for people.
+    pub fn shown<R: ReadRows + ?Sized>(&self, rows: &R) -> Result<Vec<Numbered>, Fault> {
+        self.unclaimed(rows, 5 * SHOWN_MAX).map(shown)
+    }
+
     fn unclaimed_list<R: ReadRows + ?Sized>(&self, rows: &R) -> Result<Vec<Leftover>, Fault> {
-        let all = self.unclaimed(rows)?.into_iter();
+        let all = self.unclaimed(rows, usize::MAX)?.into_iter();
         Ok(all
             .map(|(_, leftover)| Arc::unwrap_or_clone(leftover))
             .collect())
@@ -124,8 +133,13 @@ impl Tried {
         Ok(has_any)
     }
 
-    pub fn delete<R: Rows>(&self, context: &mut ApplyContext<'_, R>) -> Result<(), Fault> {
-        context.delete_range(&self.range(&Leftover::any_name()))
+    /// Returns the number of rows.
+    pub fn delete<R: Rows>(&self, context: &mut ApplyContext<'_, R>) -> Result<u64, Fault> {
+        let all = self.unclaimed(context, usize::MAX)?;
+        for (number, leftover) in &all {
+            context.delete(self.key(&leftover.call.name, *number));
+        }
+        Ok(all.len() as u64)
     }
 }
 
@@ -144,14 +158,17 @@ pub fn shown_of<R: ReadRows + ?Sized>(rows: &R, run: &Run) -> Result<Vec<Numbere
         return Ok(Vec::new());
     }
     let tried = Tried::by(rows, run)?;
-    Ok(shown(match &run.tries.unmatched {
-        Some(call) => claim::candidates(rows, &tried, call)?,
-        None => tried.unclaimed(rows)?,
-    }))
+    match &run.tries.unmatched {
+        Some(call) => claim::candidates(rows, &tried, call).map(shown),
+        None => tried.shown(rows),
+    }
 }
 
 /// Without its outcome, an operation runs with the same key, or pauses if it must not be repeated.
 fn within_bounds(mut leftovers: Vec<Leftover>) -> Vec<Leftover> {
+    if leftovers.len() > bounds::LEFTOVERS_MAX {
+        leftovers.retain(Leftover::is_essential);
+    }
     if let Some(first_dropped) = leftovers.get(bounds::LEFTOVERS_MAX) {
         let unknown = Leftover::unknown().for_second_try(first_dropped.second_try);
         leftovers.truncate(bounds::LEFTOVERS_MAX);
@@ -178,10 +195,22 @@ pub fn of_generation<R: ReadRows + ?Sized>(
         return Ok(Vec::new());
     }
     let mut leftovers = EndedTry::of_run(ended).leftovers(rows, second_try, |_| true)?;
-    if ended.restart.is_none() || ended.last_fold().is_some() {
+    if has_forgotten_rounds(rows, ended)? {
         leftovers.push(Leftover::unknown());
     }
     Ok(for_second_try(leftovers, second_try))
+}
+
+/// Whether the journal of a run may lack what it has done, or has a fold. One in its first row leaves no other trace.
+fn has_forgotten_rounds<R: ReadRows + ?Sized>(
+    rows: &R,
+    ended: &FinishedRun,
+) -> Result<bool, Fault> {
+    let first_row = rows.journal_row(&ended.id, ended.generation, Seq(0))?;
+    let mut operations = first_row.iter().flat_map(|row| &row.operations);
+    Ok(ended.restart.is_none()
+        || ended.last_fold().is_some()
+        || operations.any(|operation| matches!(operation.kind, OperationKind::Fold(_))))
 }
 
 pub fn for_second_try(leftovers: Vec<Leftover>, second_try: SecondTry) -> Vec<Leftover> {
@@ -223,7 +252,7 @@ pub fn finish<R: Rows>(
         );
         losses::add_dropped(context, run.into(), request, standing::NOT_UNDONE, &message)?;
     }
-    tried.delete(context)
+    tried.delete(context).map(drop)
 }
 
 /// The same for the function of a run.
@@ -231,6 +260,25 @@ pub fn finish_run<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run) -> 
     if run.tries.is_second {
         finish(context, run, &Tried::run(&run.id), None)?;
         run.tries.set_second(false);
+    }
+    Ok(())
+}
+
+/// The same at a fold. Only a restart from the failure begins in the round of its leftovers, and other tries have yet to reach it.
+pub fn finish_round<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+) -> Result<(), Fault> {
+    if !run.tries.is_second {
+        return Ok(());
+    }
+    let first = Tried::run(&run.id).unclaimed(context, SHOWN_MAX)?;
+    if first.is_empty()
+        || first
+            .iter()
+            .any(|(_, leftover)| leftover.second_try == SecondTry::Restart)
+    {
+        finish_run(context, run)?;
     }
     Ok(())
 }

@@ -1,12 +1,12 @@
 //! Says what a second try still inherits, and how a person lets it continue.
 
 use crate::{
-    commands::second_tries,
+    commands::second_tries::{self, handlers},
     rows::{Fault, ReadRows},
     shell,
     values::{
         ended_operations::EffectState,
-        leftover::{Continuation, Inheritance, Leftover},
+        leftover::{Continuation, Inheritance, Leftover, SignatureKind},
         run::Run,
     },
 };
@@ -18,21 +18,40 @@ pub(super) fn evidence<R: ReadRows + ?Sized>(rows: &R, run: &Run) -> Result<Vec<
         .map(|(number, leftover)| format!("leftover {number}: {}", describe(leftover)));
     let mut lines: Vec<String> = described.collect();
     let id = shell::operand(run.id.as_str());
-    if run.tries.unmatched.is_some() {
+    // Options cannot follow the `--` that an ID with a leading dash needs.
+    let command = |verb: &str, option: &str| {
+        if id.starts_with("-- ") {
+            return format!("holdfast run {verb} {option} {id}");
+        }
+        format!("holdfast run {verb} {id} {option}")
+    };
+    if let Some(call) = &run.tries.unmatched {
         lines.push(format!(
-            "to compare their inputs: holdfast run show {id} --payloads"
+            "to compare their inputs: {}",
+            command("show", "--payloads")
         ));
         let mut known = leftovers
             .iter()
-            .filter(|(_, leftover)| leftover.inheritance != Inheritance::Unknown);
+            .filter(|(_, leftover)| leftover.can_be_same_as(call));
         let first = known.next().map(|(number, _)| number);
-        lines.extend(first.map(|number| format!("if it is the same effect as one of them: holdfast run resume {id} --same-as {number}")));
+        let same = first.map(|number| command("resume", &format!("--same-as {number}")));
+        lines.extend(same.map(|same| format!("if it is the same effect as one of them: {same}")));
+        if call.kind == SignatureKind::Map {
+            lines.push("only the first items are shown, and the same map gives each item the key of its position".to_owned());
+        }
         lines.push(format!(
-            "if it is a new effect: holdfast run resume {id} --as-new"
+            "if it is a new effect: {}",
+            command("resume", "--as-new")
         ));
     }
-    if run.tries.passed_mistake.is_some() && !run.is_ending() {
+    if let Some(request) = handlers::request_in_progress(rows, run)?
+        .filter(|_| run.tries.passed_mistake.is_some() && !run.is_ending())
+    {
         lines.push(format!("once the other run is fixed, the request gets a second try with: holdfast run resume {id}"));
+        let request = shell::operand(request.as_str());
+        lines.push(format!(
+            "if the cause is the input of the request: holdfast run refuse {id} {request}"
+        ));
     }
     Ok(lines)
 }

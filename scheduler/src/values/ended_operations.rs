@@ -92,6 +92,12 @@ pub enum EffectState {
     Undone,
 }
 
+impl EffectState {
+    pub fn may_have_happened(self) -> bool {
+        matches!(self, Self::Done | Self::Unclear)
+    }
+}
+
 /// Something that happens again after a restart.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RepeatedEffect {
@@ -458,7 +464,11 @@ impl EndedOperations {
         if items.len() <= position {
             items.resize(position + 1, EffectState::Unclear);
         }
-        items[position] = state_after(outcome);
+        items[position] = match outcome {
+            // No item is at most once, so this code is that of its own error.
+            Outcome::Failed { code, .. } if code == OUTCOME_UNKNOWN => EffectState::Failed,
+            _ => state_after(outcome),
+        };
     }
 }
 

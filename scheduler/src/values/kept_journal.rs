@@ -94,6 +94,16 @@ impl KeptJournal {
         outcomes.map(|(operation, _)| *operation).collect()
     }
 
+    /// The maps that were withdrawn, and whose end is not kept.
+    pub fn stopping_maps(&self) -> Vec<OperationNo> {
+        let ended = self.operations_with_outcome();
+        let operations = self.rows.iter().flat_map(|row| &row.operations);
+        let maps = operations.filter(|operation| matches!(operation.kind, OperationKind::Map(_)));
+        maps.map(|map| map.number)
+            .filter(|map| self.withdrawn.contains(map) && !ended.contains(map))
+            .collect()
+    }
+
     pub fn add(&mut self, row: &JournalRow) {
         if row.seq > self.last_row {
             return self.add_late_results(row);

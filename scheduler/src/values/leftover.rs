@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::{
     bounds,
     entry::{Certainty, ChildSpec, Operation, OperationKind, StepSpec},
-    ids::{Digest, Name, PayloadId, RunId},
+    ids::{Digest, Name, PayloadId, RequestId, RunId},
     reply::Outcome,
     values::{
         child_id, ended_operations::EffectState, named_key::KeyName, outgoing::RequestTry,
@@ -15,6 +15,9 @@ use crate::{
 
 /// The first byte of a payload that a codec has encoded.
 const ENCODED: u8 = 0;
+
+/// Stored names are never empty. This one is not printable, so nothing else has it, and it sorts before all others.
+const NO_TEXT: &str = "\u{1}";
 
 /// Why something is tried again, which decides how much it inherits.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -217,6 +220,10 @@ impl Signature {
         if self.key_name.is_some() && earlier.key_name.is_some() {
             return self.key_name == earlier.key_name && has_same_target;
         }
+        // The call with that key name may still come.
+        if self.position.is_some() && earlier.key_name.is_some() {
+            return false;
+        }
         let has_same_position = self
             .position
             .zip(earlier.position)
@@ -268,7 +275,7 @@ impl Leftover {
         }
     }
 
-    /// It has the empty name, which no call has.
+    /// Its name is `any_name`, which no call has.
     pub fn unknown() -> Self {
         let call = Signature::new(
             SignatureKind::Step,
@@ -285,7 +292,12 @@ impl Leftover {
     }
 
     pub fn any_name() -> Name {
-        Name::from_stored("")
+        Name::from_stored(NO_TEXT)
+    }
+
+    /// Takes the place of a request in the keys of the leftovers of a run.
+    pub fn no_request() -> RequestId {
+        RequestId::from_stored(NO_TEXT)
     }
 
     /// Stays in place of an inline step with an effect, so that later calls with its name still get their warning.
@@ -302,7 +314,36 @@ impl Leftover {
 
     /// Whether it has happened, or may have.
     pub fn may_stand(&self) -> bool {
-        self.has_effect && matches!(self.state, EffectState::Done | EffectState::Unclear)
+        self.has_effect && self.state.may_have_happened()
+    }
+
+    /// Without the others, a step still gets the key of its name, or has no use for a key.
+    pub fn is_essential(&self) -> bool {
+        let needs_only_key = matches!(self.inheritance, Inheritance::Key(_))
+            && self.outcome.is_none()
+            && !self.call.is_at_most_once;
+        !needs_only_key || (self.has_effect && self.call.key_name.is_none())
+    }
+
+    /// Whether a person has to decide before a second try makes this call, which matches no leftover.
+    pub fn holds_back(&self, call: &Signature) -> bool {
+        let may_be_repeated = match &self.inheritance {
+            Inheritance::Unknown => true,
+            Inheritance::Key(_) | Inheritance::Items(_) => {
+                self.may_stand() && call.may_repeat(&self.call)
+            }
+            // Something may stand inside of them even if they have failed.
+            Inheritance::Request { .. } | Inheritance::Child(_) => {
+                self.has_effect && call.may_repeat(&self.call)
+            }
+            Inheritance::Nothing => false,
+        };
+        self.second_try.asks() && may_be_repeated
+    }
+
+    /// Whether a person may say that a call with another input repeats it.
+    pub fn can_be_same_as(&self, call: &Signature) -> bool {
+        self.call.kind == call.kind && self.inheritance != Inheritance::Unknown
     }
 
     pub fn key(&self) -> Option<&KeySource> {
@@ -351,12 +392,20 @@ impl Leftover {
     pub fn for_second_try(mut self, second_try: SecondTry) -> Option<Self> {
         let is_named = self.call.key_name.is_some();
         let is_restart = second_try == SecondTry::Restart;
+        // A restart repeats also the failures that the function has caught. So does the next attempt of a child, for steps.
+        let is_failed_step =
+            self.call.kind == SignatureKind::Step && self.state != EffectState::Done;
+        if (is_restart && !is_named) || (second_try == SecondTry::Afresh && is_failed_step) {
+            self.outcome = None;
+        }
         let is_kept = match &mut self.inheritance {
             Inheritance::Nothing => false,
             _ if second_try.asks() => true,
             Inheritance::Unknown => false,
             // Its service would answer the same key with the same error.
-            Inheritance::Key(_) if self.state == EffectState::Failed => false,
+            Inheritance::Key(_) if !self.state.may_have_happened() && self.outcome.is_none() => {
+                false
+            }
             _ if is_named => true,
             _ if second_try == SecondTry::Afresh => false,
             _ if is_restart && self.state == EffectState::Done => false,
@@ -370,9 +419,6 @@ impl Leftover {
             }
             Inheritance::Key(_) | Inheritance::Request { .. } | Inheritance::Child(_) => true,
         };
-        if is_restart && !is_named {
-            self.outcome = None; // a restart repeats also the failures that the function has caught
-        }
         self.second_try = second_try;
         is_kept.then_some(self)
     }

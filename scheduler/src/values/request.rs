@@ -15,6 +15,10 @@ use crate::{
 
 /// A request as its caller finds it by its ID. It belongs to no generation, so a late repeat finds it, too.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "it can have any of these together"
+)]
 pub struct RequestRecord {
     /// `None` if it was withdrawn before it had arrived.
     pub name: Option<Name>,
@@ -38,6 +42,8 @@ pub struct RequestRecord {
     pub is_mistake: bool,
     /// Whether it has rows under `Key::Leftover`.
     pub has_leftovers: bool,
+    /// Whether these rows tell what its tries have done. It is set when a try fails, from level `SECOND_TRIES` on.
+    pub knows_leftovers: bool,
 }
 
 impl RequestRecord {
@@ -55,6 +61,7 @@ impl RequestRecord {
             try_number: 0,
             is_mistake: false,
             has_leftovers: false,
+            knows_leftovers: false,
         }
     }
 

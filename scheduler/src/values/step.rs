@@ -462,6 +462,10 @@ impl Step {
 /// The undo of a step that was leased at least once. It runs if the run fails or is cancelled, or if
 /// the workflow requests it.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "it can have any of these together"
+)]
 pub struct PendingUndo {
     /// The number of the step that it undoes.
     pub operation: OperationNo,

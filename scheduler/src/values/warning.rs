@@ -139,6 +139,11 @@ impl Warning {
         Self::new(&format!("earlier run {child}"), &reason)
     }
 
+    pub fn of_child_with_other_input(child: &RunId) -> Self {
+        let reason = "the next attempt starts a child with another input, which has new idempotency keys, also under key names";
+        Self::new(&format!("earlier run {child}"), reason)
+    }
+
     pub fn of_key_by_position(step: &Name) -> Self {
         let reason = "a second try can tell its calls apart only by their order, so one may get the key of another; give it an input or a key name";
         Self::new(&format!("order of step {step}"), reason)

@@ -6,7 +6,7 @@ use super::Reader;
 use crate::{
     bounds,
     commands::requests::dead_letters::retries,
-    commands::second_tries::{self, Numbered, Tried},
+    commands::second_tries::{Numbered, Tried},
     ids::{BatchPlace, Name, RunId},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, TypedRows},
     values::{
@@ -88,7 +88,7 @@ pub fn dead_letters<R: ReadRows + ?Sized>(
             None => false,
         };
         page.push(LetterView {
-            leftovers: second_tries::shown(Tried::request(&run, &letter.id).unclaimed(rows)?),
+            leftovers: Tried::request(&run, &letter.id).shown(rows)?,
             run,
             place,
             letter,

@@ -270,6 +270,9 @@ fn a_step_without_a_clear_answer_keeps_its_key_through_all_restarts() {
     let mut driver = story.drive(&id, worker);
     let mut advance = driver.next_advance(vec![], vec![charge(), ship()]);
     advance.operations[1].digest = Digest(7);
+    if let OperationKind::Step(step) = &mut advance.operations[1].kind {
+        step.input = "7".into();
+    }
     let Reply::Advanced(advanced) = story.send(ClientCommand::Advance(advance)) else {
         panic!("the run is driven")
     };

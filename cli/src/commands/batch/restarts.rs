@@ -42,9 +42,8 @@ pub(super) async fn describe(
         kept_children.extend(preview.kept_child_runs.first().cloned());
         open_children.extend(preview.open_child_runs.first().cloned());
         let mut of_run: BTreeMap<&str, Vec<EffectState>> = BTreeMap::new();
-        let first_leftover = leftovers::of_restart(&preview).first().copied();
-        inherited.extend(first_leftover.map(leftovers::describe));
-        for leftovers::Repeated { effect, .. } in leftovers::repeated(&preview) {
+        inherited.extend(preview.leftovers.first().map(leftovers::describe));
+        for effect in &preview.repeated {
             of_run.entry(&effect.name).or_default().push(effect.state());
         }
         for (step, states) in of_run {

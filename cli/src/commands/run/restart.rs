@@ -10,7 +10,7 @@ use holdfast_proto::{
 };
 
 use crate::{
-    commands::leftovers::{self, Repeated},
+    commands::leftovers,
     commands::level::{self, level_of},
     commands::run_id::AnyRun,
     output::{self, Exit, Failure},
@@ -158,7 +158,7 @@ fn is_refused(error: &ClientError, with: Code) -> bool {
 }
 
 fn describe(from: RestartFrom<'_>, preview: &wire::RestartPreview) -> Vec<String> {
-    let repeated = leftovers::repeated(preview);
+    let repeated = &preview.repeated;
     let mut lines = vec![match repeated.as_slice() {
         [] => "No effect happens again.".to_owned(),
         _ => "These steps run again:".to_owned(),
@@ -186,7 +186,7 @@ fn describe(from: RestartFrom<'_>, preview: &wire::RestartPreview) -> Vec<String
 }
 
 fn describe_leftovers(from: RestartFrom<'_>, preview: &wire::RestartPreview) -> Vec<String> {
-    let listed = leftovers::of_restart(preview);
+    let listed = &preview.leftovers;
     if listed.is_empty() {
         return Vec::new();
     }
@@ -200,10 +200,10 @@ fn describe_leftovers(from: RestartFrom<'_>, preview: &wire::RestartPreview) -> 
     let mut lines = vec![format!(
         "The restart takes over these leftovers, if a call has the same {recognized_by}:"
     )];
-    let described = listed.iter().map(|leftover| leftovers::describe(leftover));
+    let described = listed.iter().map(leftovers::describe);
     lines.extend(described.map(|text| format!("  {}", output::one_line(text))));
     if preview.leftovers.len() >= leftovers::LISTED_MAX {
-        lines.push("  There may be more, also among the steps above.".to_owned());
+        lines.push("  There may be more.".to_owned());
     }
     if listed
         .iter()
@@ -216,9 +216,8 @@ fn describe_leftovers(from: RestartFrom<'_>, preview: &wire::RestartPreview) -> 
     lines
 }
 
-fn describe_effect(repeated: &Repeated<'_>) -> String {
+fn describe_effect(effect: &wire::RepeatedEffect) -> String {
     use wire::EffectState;
-    let effect = repeated.effect;
     let (name, entry) = (&effect.name, effect.entry);
     let calls = match effect.count {
         1 => format!("{name} (#{entry})"),
@@ -236,12 +235,7 @@ fn describe_effect(repeated: &Repeated<'_>) -> String {
         EffectState::Failed => "failed",
         EffectState::Undone => "undone, or not begun",
     };
-    let exceptions = if repeated.has_exceptions {
-        ", except for the leftovers below"
-    } else {
-        ""
-    };
-    format!("  {what}{}: {state}{exceptions}", describe_items(effect))
+    format!("  {what}{}: {state}", describe_items(effect))
 }
 
 /// Names the failed items of a map, as in `, items 3, 17`.
@@ -369,38 +363,5 @@ mod tests {
             lines[3].starts_with("Child run book is still open"),
             "{lines:?}"
         );
-    }
-
-    #[test]
-    fn a_preview_excepts_the_calls_that_take_their_results_and_tries_no_kept_child_again() {
-        use wire::{EffectState, Inheritance};
-        let leftover =
-            |operation: &str, state: EffectState, inheritance: Inheritance| wire::Leftover {
-                operation: operation.to_owned(),
-                state: state.into(),
-                inheritance: inheritance.into(),
-                ..Default::default()
-            };
-        let payments = wire::RepeatedEffect {
-            name: "request.pay".to_owned(),
-            state: EffectState::Done.into(),
-            count: 2,
-            ..Default::default()
-        };
-        let preview = wire::RestartPreview {
-            repeated: vec![payments],
-            kept_child_runs: vec!["fly".to_owned()],
-            leftovers: vec![
-                leftover("request pay to ada", EffectState::Done, Inheritance::Result),
-                leftover("child run fly", EffectState::Failed, Inheritance::SecondTry),
-            ],
-            ..Default::default()
-        };
-        let text = describe(RestartFrom::Failure, &preview).join("\n");
-        assert!(
-            text.contains("a second time, except for the leftovers below"),
-            "{text}"
-        );
-        assert!(!text.contains("second try"), "{text}");
     }
 }

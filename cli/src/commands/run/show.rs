@@ -378,29 +378,29 @@ pub(super) fn ways_to_continue(run: &wire::RunDescription) -> Vec<String> {
         let own = summary.version;
         ways.insert(0, format!("it keeps v{own}; to continue with the current version: holdfast deploy move {id} {current} && {resume}"));
     }
-    match run
-        .entity
-        .as_ref()
-        .map(|entity| entity.request_in_progress.as_str())
-    {
-        Some("") if summary.diverged => ways.push(format!(
+    ways.extend(way_of_entity(run, &summary));
+    ways
+}
+
+/// How a paused or quarantined entity can continue without a resume.
+fn way_of_entity(run: &wire::RunDescription, summary: &wire::RunSummary) -> Option<String> {
+    let id = shell_operand(&summary.run_id);
+    match run.entity.as_ref()?.request_in_progress.as_str() {
+        "" => summary.diverged.then(|| format!(
             "to repair its state instead: holdfast run state {id}, then holdfast run replace-state"
         )),
         // A request that is being undone is refused already.
-        Some(request)
-            if !request.is_empty() && run.undos.iter().all(|undo| undo.state != "held") =>
-        {
+        _ if run.undos.iter().any(|undo| undo.state == "held") => None,
+        request => {
             let lasting = lasting_steps(run).map_or(String::new(), |steps| {
                 format!(", which does not undo {steps}")
             });
-            ways.push(format!(
+            Some(format!(
                 "to refuse its request instead{lasting}: holdfast run refuse {id} {}",
                 shell_word(request)
-            ));
+            ))
         }
-        Some(_) | None => {}
     }
-    ways
 }
 
 /// What the request in progress has done that no undo takes back.

@@ -36,15 +36,7 @@ pub(super) fn operation(operation: v1::Intent) -> Checked<Operation> {
     let kind = match required("intent", operation.kind)? {
         Kind::Step(step) => OperationKind::Step(step_spec(step)?),
         Kind::Child(child) => OperationKind::Child(child_spec(child)?),
-        Kind::Map(map) => OperationKind::Map(MapSpec {
-            step: step_spec(required("map.step", map.step)?)?,
-            items: map.items,
-            in_flight_max: map.max_in_flight,
-            settle: map.settle,
-            enough: map.enough,
-            tolerated: map.tolerated,
-            inherited_keys: Vec::new(),
-        }),
+        Kind::Map(map) => OperationKind::Map(map_spec(map)?),
         Kind::Timer(timer) if timer.at_unix_ms != 0 => {
             OperationKind::Timer(TimerSpec::At(Timestamp(timer.at_unix_ms)))
         }
@@ -102,6 +94,18 @@ pub(super) fn operation(operation: v1::Intent) -> Checked<Operation> {
         key: step_key(required("intent.key", operation.key)?),
         digest: Digest(operation.digest),
         kind,
+    })
+}
+
+fn map_spec(map: v1::MapIntent) -> Checked<MapSpec> {
+    Ok(MapSpec {
+        step: step_spec(required("map.step", map.step)?)?,
+        items: map.items,
+        in_flight_max: map.max_in_flight,
+        settle: map.settle,
+        enough: map.enough,
+        tolerated: map.tolerated,
+        inherited_keys: Vec::new(),
     })
 }
 

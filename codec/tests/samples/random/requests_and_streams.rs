@@ -90,6 +90,7 @@ impl Choices {
             outcome: self.maybe(Self::request_outcome),
             is_dead_letter: self.flag(),
             has_leftovers: self.flag(),
+            knows_leftovers: self.flag(),
             is_mistake: self.flag(),
             try_number: self.n32(),
         }

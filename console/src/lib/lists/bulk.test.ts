@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Leftover, RepeatedEffect, Run } from '../../api/types';
+import type { Run } from '../../api/types';
 import { countOf, effectsOfRestart, effectsOnOpenRun } from './bulk';
 
 const RUN = {
@@ -42,14 +42,6 @@ test('a restart says that a child does not run again', () => {
     'A repaired or detached child run is kept',
     'A child run cannot start again',
   ]);
-});
-
-test('a restart does not say that a completed step happens twice if it may be taken over', () => {
-  const repeated = [{ name: 'wire', state: 'done' }] as RepeatedEffect[];
-  const warningWith = (state: Leftover['state']) =>
-    effectsOfRestart({ ...PREVIEW, repeated, leftovers: [{ state } as Leftover] })[0]?.warning;
-  expect(warningWith('unclear')).toBe('It had completed, so it happens twice.');
-  expect(warningWith('done')).toBe('It had completed, so it happens twice, unless it has a key name.');
 });
 
 test('a resume says that it does not decide about an unmatched call', () => {

@@ -3,7 +3,6 @@ import type { Answer, RepeatedEffect, Run, RunSummary, Status } from '../../api/
 import { ENDED_STATUSES, OPEN_STATUSES, STUCK_STATUSES } from '../format/status';
 import { plural } from '../format/text';
 import { attemptedIn, isHeldBack, nameOf } from '../run/attempts';
-import { mayBeInherited } from '../run/leftovers';
 import { type Filters, statusesOf } from './filters';
 
 export type BulkAction = 'restart' | 'retry' | 'pause' | 'resume' | 'cancel' | 'delete';
@@ -89,13 +88,12 @@ const WARNINGS: Partial<Record<RepeatedEffect['state'], string>> = {
   done: 'It had completed, so it happens twice.',
   unclear: 'It may have taken effect already.',
 };
-const UNLESS_NAMED = 'It had completed, so it happens twice, unless it has a key name.';
 
 export function effectsOfRestart(preview: Answer<'get', '/runs/{id}/restart'>): Effect[] {
-  const { repeated, leftovers, incomplete, earlier_version, version } = preview;
+  const { repeated, incomplete, earlier_version, version } = preview;
   const effects: Effect[] = repeated.map((effect) => ({
     text: `${effect.name} runs again`,
-    warning: mayBeInherited(effect, leftovers) ? UNLESS_NAMED : WARNINGS[effect.state],
+    warning: WARNINGS[effect.state],
   }));
   if (preview.kept_child_runs.length) effects.push({ text: 'A repaired or detached child run is kept' });
   if (preview.open_child_runs.length) {

@@ -1,5 +1,5 @@
 /** Words for what a second try inherits from earlier tries. */
-import type { DeadLetter, Leftover, RepeatedEffect, RequestStatus } from '../../api/types';
+import type { DeadLetter, Leftover, RequestStatus } from '../../api/types';
 import { isPending, statusText } from './requests';
 
 /** The API lists no more than these. */
@@ -31,12 +31,6 @@ export const inheritanceText = ({ inheritance }: Leftover) => INHERITANCES[inher
 export function leftoverText(leftover: Leftover): string {
   if (isForgotten(leftover)) return 'Any call may repeat it.';
   return `It ${STATES[leftover.state]}. The same call ${inheritanceText(leftover)}.`;
-}
-
-/** Whether a completed step of a restart may be among its leftovers. The preview does not say which step a leftover is. */
-export function mayBeInherited({ state }: RepeatedEffect, leftovers: Leftover[] = []): boolean {
-  const isCut = leftovers.length >= LEFTOVERS_SHOWN_MAX;
-  return state === 'done' && (isCut || leftovers.some((leftover) => leftover.state === 'done'));
 }
 
 /** What has become of the retry of a dead letter. */

@@ -4,9 +4,10 @@ use std::fmt::Write as _;
 
 use holdfast_scheduler::{
     entry::{
-        Advance, Attach, Body, ClientCommand, Command, Commit, Emit, ExpireLeases, LeaderCommand,
-        MoveRun, OperationKind, RampVersion, RestartPoint, RestartRun, RetireVersion, ReturnLeases,
-        SaveValue, ScheduleChange, SendRequest, Start, StepResult, StepSpec, Work,
+        Advance, Attach, Body, ChangeRun, ClientCommand, Command, Commit, Emit, ExpireLeases,
+        LeaderCommand, MoveRun, OperationKind, RampVersion, RestartPoint, RestartRun,
+        RetireVersion, ReturnLeases, RunAction, SaveValue, ScheduleChange, SendRequest, Start,
+        StepResult, StepSpec, Work,
     },
     ids::{LimitName, Name},
     reply::Reply,
@@ -234,18 +235,12 @@ fn describe_client_command(command: &ClientCommand) -> String {
     match command {
         ClientCommand::Start(start) => describe_start(start),
         ClientCommand::SendRequest(send) => {
-            let try_number = send
-                .sender
-                .as_ref()
-                .map_or(0, |sender| sender.this_try.number);
-            describe_request(send) + &describe_try(try_number)
+            let tried = send.sender.as_ref().map(|sender| sender.this_try);
+            describe_request(send) + &describe_try(tried.unwrap_or_default().number)
         }
         ClientCommand::WithdrawRequest(withdrawal) => {
             let (id, run) = (&withdrawal.id, &withdrawal.run);
-            format!(
-                "withdraw request {id} to {run}{}",
-                describe_try(withdrawal.try_number)
-            )
+            format!("withdraw request {id} to {run}") + &describe_try(withdrawal.try_number)
         }
         ClientCommand::ChangeDeadLetters(change) => format!("{change:?}"),
         ClientCommand::RepairEntity(repair) => {
@@ -266,17 +261,7 @@ fn describe_client_command(command: &ClientCommand) -> String {
                 resolve.token, resolve.run
             )
         }
-        ClientCommand::ChangeRun(action, change) => {
-            let choice = change
-                .choice
-                .map_or(String::new(), |choice| format!(": {choice:?}"));
-            format!(
-                "{} {} ({}){choice}",
-                action.name(),
-                change.run,
-                change.request
-            )
-        }
+        ClientCommand::ChangeRun(action, change) => describe_change(*action, change),
         ClientCommand::RetryNow(retry) => format!("retry {} ({})", retry.run, retry.request),
         ClientCommand::Attach(attach) => describe_attach(attach),
         ClientCommand::Advance(advance) => describe_advance(advance),
@@ -312,6 +297,12 @@ fn describe_client_command(command: &ClientCommand) -> String {
         }
         ClientCommand::RecordChange(_) | ClientCommand::Noop(_) => "changes nothing".to_owned(),
     }
+}
+
+fn describe_change(action: RunAction, change: &ChangeRun) -> String {
+    let (action, run, request) = (action.name(), &change.run, &change.request);
+    let choice = change.choice.map(|choice| format!(": {choice:?}"));
+    format!("{action} {run} ({request}){}", choice.unwrap_or_default())
 }
 
 fn describe_return(leases: &ReturnLeases) -> String {

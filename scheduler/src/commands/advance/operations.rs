@@ -136,7 +136,7 @@ fn accept_one<R: Rows>(
         OperationKind::Fold(state) => {
             close_waits(context, run, changes)?;
             report_caught_failures(context, run)?;
-            second_tries::finish_run(context, run)?;
+            second_tries::finish_round(context, run)?;
             run.tries.forget_keyed_steps();
             changes.folded = Some(state.clone());
         }

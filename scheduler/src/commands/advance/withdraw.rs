@@ -13,8 +13,9 @@ use crate::{
         steps::undos::undo_child,
         waits::signal::{put_back, serve_waits},
     },
-    entry::{Operation, OperationKind, Withdrawal},
+    entry::{Operation, OperationKind, StepSpec, Warning, Withdrawal},
     ids::{Name, OperationNo, Ticket, Token},
+    levels,
     reply::Outcome,
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows, TypedRows},
     values::run::{OpenKind, Run},
@@ -28,6 +29,7 @@ pub(super) fn withdraw<R: Rows>(
     withdrawal: &Withdrawal,
     changes: &mut Changes,
 ) -> Result<(), Fault> {
+    warn_of_unseen_replies(context, run, withdrawal)?;
     for operation in &withdrawal.operations {
         if let Some(map) = run.map_mut(*operation) {
             map.withdraw();
@@ -67,6 +69,60 @@ pub(super) fn withdraw<R: Rows>(
         run.open.remove(&wait);
     }
     return_received(context, run, answered, changes)
+}
+
+/// A request can lose a race although its reply has arrived. `outgoing` reports the replies that come later.
+fn warn_of_unseen_replies<R: Rows>(
+    context: &ApplyContext<'_, R>,
+    run: &mut Run,
+    withdrawal: &Withdrawal,
+) -> Result<(), Fault> {
+    // Waits and children are common losers, and must not cost a scan.
+    let has_ended = |operation: &&OperationNo| {
+        !run.open.contains_key(operation)
+            && run.undo(**operation).is_none()
+            && run.map(**operation).is_none()
+    };
+    let ended: BTreeSet<OperationNo> = withdrawal
+        .operations
+        .iter()
+        .filter(has_ended)
+        .copied()
+        .collect();
+    if ended.len() <= withdrawal.children.len()
+        || context.level < levels::REPLIES_OF_LOSERS_REPORTED
+    {
+        return Ok(());
+    }
+    let (mut requests, mut warnings) = (BTreeMap::new(), Vec::new());
+    let first = Key::Journal(run.id.clone(), run.generation, run.first_replayed_row());
+    context.scan(
+        &KeyRange::starting_at(first, PrefixDepth::Two),
+        &mut |_, row| {
+            let Row::Journal(row) = row else { return false };
+            for operation in row
+                .operations
+                .iter()
+                .filter(|operation| ended.contains(&operation.number))
+            {
+                if let OperationKind::Step(StepSpec {
+                    request: Some(request),
+                    ..
+                }) = &operation.kind
+                {
+                    requests.insert(
+                        operation.number,
+                        Warning::of_unseen_reply(&request.run, &request.name),
+                    );
+                }
+            }
+            let replied = row.outcomes.iter().filter(|(_, outcome)| outcome.is_done());
+            warnings.extend(replied.filter_map(|(operation, _)| requests.remove(operation)));
+            true
+        },
+    )?;
+    run.add_warnings(&warnings);
+    Ok(())
 }
 
 /// Closes all waits before the workflow function begins again. It has not read the signals and requests that

@@ -6,16 +6,18 @@ use std::collections::BTreeMap;
 
 use crate::{
     apply_context::ApplyContext,
+    commands::second_tries::standing,
     entry::{Certainty, Operation, OperationKind, StepResult, StepSpec},
     ids::{OperationNo, RunId, Seq},
     levels,
     reply::{End, Outcome},
-    rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows},
+    rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows, TypedRows},
     values::{
         dead_letter::is_mistake,
         outgoing::{FailureOrigin, UNANSWERED},
+        request::WhichTry,
         run::{FinishedRun, Run},
-        step::truncated,
+        step::{Step, truncated},
     },
 };
 
@@ -26,9 +28,11 @@ enum Lasting {
     Step(String),
     /// Its options say that it has an effect.
     Effect(String),
+    Child(RunId),
     Detached(RunId),
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Mistake {
     Own,
     /// That of the receiver of a request, or of a child.
@@ -84,9 +88,7 @@ impl HandlerPast {
                 OperationKind::Child(child) if child.detached => {
                     Some(Lasting::Detached(child.run.clone()))
                 }
-                OperationKind::Child(child) => {
-                    Some(Lasting::Effect(format!("child run {}", child.run)))
-                }
+                OperationKind::Child(child) => Some(Lasting::Child(child.run.clone())),
                 _ => None,
             };
             self.lasting
@@ -110,6 +112,7 @@ impl HandlerPast {
         for lasting in self.lasting.values() {
             let name = match lasting {
                 Lasting::Step(name) | Lasting::Effect(name) => name.clone(),
+                Lasting::Child(child) => format!("child run {child}"),
                 Lasting::Detached(child) => format!("detached run {child}"),
             };
             if names.len() < NAMED_MAX && !names.contains(&name) {
@@ -122,7 +125,7 @@ impl HandlerPast {
     pub fn detached(&self) -> impl Iterator<Item = &RunId> {
         self.lasting.values().filter_map(|lasting| match lasting {
             Lasting::Detached(child) => Some(child),
-            Lasting::Step(_) | Lasting::Effect(_) => None,
+            Lasting::Step(_) | Lasting::Effect(_) | Lasting::Child(_) => None,
         })
     }
 }
@@ -161,6 +164,13 @@ pub fn is_failed_by_mistake<R: Rows>(
     }
 }
 
+fn has_failed_cleanly(rows: &impl ReadRows, child: &RunId) -> Result<bool, Fault> {
+    let has_failed = rows
+        .finished(child)?
+        .is_some_and(|child| matches!(child.end, End::Failed { .. }));
+    Ok(has_failed && !standing::stands_in_child(rows, child)?)
+}
+
 /// Call it before the attempt is finished.
 pub fn note_result<R: Rows>(context: &ApplyContext<'_, R>, run: &mut Run, result: &StepResult) {
     if !result.has_read_key {
@@ -195,13 +205,26 @@ pub fn reason_to_hold<R: Rows>(
     let mut past = HandlerPast::read(context, run)?;
     past.add(unwritten);
     // A caller can make something too large, and must not block the entity with a query.
-    let counts_all_steps =
-        entity.has_used_key || !run.tries.keyed_steps.is_empty() || !code.ends_with("_TOO_LARGE");
-    let has_effect = past
-        .lasting
-        .values()
-        .any(|lasting| counts_all_steps || !matches!(lasting, Lasting::Step(_)));
-    let what = match past.mistake(code).filter(|_| has_effect) {
+    let may_read_key = |step: &Step| step.undo.is_none() && step.attempts.lease().is_some();
+    let counts_all_steps = !code.ends_with("_TOO_LARGE")
+        || entity.has_used_key
+        || !run.tries.keyed_steps.is_empty()
+        || context.level >= levels::SECOND_TRIES && run.steps().any(|(_, step)| may_read_key(step));
+    let mistake = past.mistake(code);
+    // What the entity was held for still stands, also if this try has not got that far.
+    let request = run.request_in_progress();
+    let mut has_effect = request.is_some_and(|request| request.which_try == WhichTry::Resumed);
+    for lasting in past.lasting.values() {
+        has_effect |= match lasting {
+            Lasting::Step(_) => counts_all_steps,
+            // The child that has passed the mistake on may have done nothing else.
+            Lasting::Child(id) if mistake == Some(Mistake::Passed) => {
+                !has_failed_cleanly(context, id)?
+            }
+            Lasting::Effect(_) | Lasting::Child(_) | Lasting::Detached(_) => true,
+        };
+    }
+    let what = match mistake.filter(|_| has_effect) {
         None => return Ok(None),
         Some(Mistake::Own) => "its handler has made a mistake",
         Some(Mistake::Passed) => {

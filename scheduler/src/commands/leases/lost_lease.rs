@@ -2,6 +2,7 @@
 
 use crate::{
     apply_context::ApplyContext,
+    commands::runs::ending::note_unreported,
     commands::{
         limits::{
             limit_queue::{check_limits_again, release_limits, schedule_unadmitted_step},
@@ -67,6 +68,7 @@ pub fn end_step_lease<R: Rows>(
     operation: OperationNo,
     why: &str,
 ) -> Result<(), Fault> {
+    note_unreported(context, run, operation);
     let failed = decide_lost_step(context, run, operation, why)?;
     if let Some(failed) = failed.filter(|_| !run.is_ending()) {
         context.deliver(run, Delivery::outcomes(vec![(operation, failed)]));

@@ -13,6 +13,7 @@ use crate::{
     apply_context::ApplyContext,
     bounds,
     commands::requests::{open_requests, settled_requests},
+    commands::runs::collect_expired_runs::ROWS_MAX,
     commands::second_tries::Tried,
     effect::Effect,
     ids::{BatchPlace, RequestId, RunId, SessionId},
@@ -261,9 +262,13 @@ pub fn delete_some<R: Rows>(context: &mut ApplyContext<'_, R>, run: &RunId) -> R
     if count(context, run)? == 0 {
         return Ok(false);
     }
+    let mut leftovers = 0;
     for (_, letter) in views::dead_letters_of(context, run, BatchPlace(0))? {
+        if leftovers >= ROWS_MAX {
+            break;
+        }
         if take(context, run, &letter)?.has_leftovers {
-            Tried::request(run, &letter.id).delete(context)?;
+            leftovers += Tried::request(run, &letter.id).delete(context)?;
         }
         context.delete(Key::Request(run.clone(), letter.id.clone()));
     }

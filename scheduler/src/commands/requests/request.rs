@@ -7,15 +7,16 @@ use std::sync::Arc;
 use crate::{
     apply_context::ApplyContext,
     bounds,
-    commands::second_tries::handlers,
     commands::{
         calls::{idempotency::key_reused, run_status},
         entities,
+        leases::lost_lease::lose_driver_lease,
         requests::{
             dead_letters::{self, Refusal},
             open_requests, settled_requests,
         },
         runs::ending::store_or_finish,
+        second_tries::handlers,
         starts::start,
     },
     entry::{IfEnded, SendRequest, Start, WithdrawRequest},
@@ -25,9 +26,9 @@ use crate::{
     reply::{Rejected, Reply},
     rows::{Fault, Key, Row, Rows, TypedRows},
     time::Timestamp,
-    values::outgoing::RequestTry,
     values::{
         cluster_call::CallTarget,
+        outgoing::RequestTry,
         request::{OpenRequest, RequestInput, RequestOutcome, RequestRecord, Sender, SenderCall},
         run::{FinishedRun, Run},
     },
@@ -288,7 +289,9 @@ fn new_record<R: Rows>(
     generation: Generation,
 ) -> Result<RequestRecord, Fault> {
     let earlier = context.request(&request.run, &request.id)?;
+    let earlier = earlier.as_deref();
     Ok(RequestRecord {
+        knows_leftovers: earlier.is_some_and(|earlier| earlier.knows_leftovers),
         name: Some(request.name.clone()),
         digest: request.digest,
         try_number: try_of(context, request).number,
@@ -322,6 +325,11 @@ fn queue<R: Rows>(
     if record.try_number > 0 && run.entity.is_some() {
         record.has_leftovers =
             handlers::prepare(context, &run, &request.id, try_of(context, request))?;
+        record.knows_leftovers = true;
+        // The driver may still work on the try that was withdrawn, and its commit names only the ID.
+        if run.is_between_requests() && run.driver.lease.is_some() {
+            lose_driver_lease(context, &mut run, "a request was tried again")?;
+        }
     }
     let mut input = input_of(context, request);
     input.sender.take_if(|_| run.entity.is_none());

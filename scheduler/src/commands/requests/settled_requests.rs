@@ -11,6 +11,7 @@ use crate::{
     commands::second_tries::Tried,
     effect::Effect,
     ids::{RequestId, RunId},
+    levels,
     rows::{Fault, Key, ReadRows, Row, Rows, TypedRows},
     time::{Millis, Timestamp},
     values::request::{RequestNumbers, RequestOutcome, RequestRecord, SettledRequest},
@@ -34,7 +35,13 @@ pub fn store<R: Rows>(
     let period = numbers.remembered_for.unwrap_or(REMEMBERED_FOR);
     let has_expired = |old: &SettledRequest| old.at.after(period) <= now;
     forget_oldest(context, run, &mut numbers, FORGOTTEN_MAX, has_expired)?;
+    let has_failed = matches!(
+        outcome,
+        RequestOutcome::Refused { .. } | RequestOutcome::Unanswered(_)
+    );
     let record = RequestRecord {
+        knows_leftovers: record.knows_leftovers
+            || has_failed && context.level >= levels::SECOND_TRIES,
         number: numbers.next,
         outcome: Some(outcome),
         ..record
@@ -109,13 +116,14 @@ fn forget_oldest<R: Rows>(
     count_max: u64,
     has_expired: impl Fn(&SettledRequest) -> bool,
 ) -> Result<(), Fault> {
+    let mut leftovers = 0;
     for number in numbers.oldest..numbers.next.min(numbers.oldest + count_max) {
         let Some(old) = context.settled_request(run, number)? else {
             return Err(Fault(format!(
                 "run {run} lacks its request number {number}"
             )));
         };
-        if !has_expired(&old) {
+        if !has_expired(&old) || leftovers >= ROWS_MAX {
             break;
         }
         // The request may have been sent to another generation since.
@@ -123,7 +131,7 @@ fn forget_oldest<R: Rows>(
         if let Some(record) = record.filter(|record| record.is_settled() && record.number == number)
         {
             if record.has_leftovers {
-                Tried::request(run, &old.id).delete(context)?;
+                leftovers += Tried::request(run, &old.id).delete(context)?;
             }
             context.delete(Key::Request(run.clone(), old.id));
         }

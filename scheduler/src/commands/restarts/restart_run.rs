@@ -27,7 +27,7 @@ use crate::{
     },
     entry::{Operation, OperationKind, RestartRun, TimerSpec},
     ids::{Generation, OperationNo, Protocol, Seq},
-    large_payload,
+    large_payload, levels,
     reply::{JournalRow, Outcome, Rejected, Reply},
     rows::{Fault, Key, Row, Rows, TypedRows},
     serial_queue,
@@ -174,10 +174,16 @@ fn keep_steps<R: Rows>(
     run.undos = data.undos;
     run.undos.retain(|undo| journal.keeps(undo.operation));
     fold::continue_from(run, earlier, &journal);
+    let stopping_maps = journal.stopping_maps();
     for row in journal.rows {
         copy_row(context, run, row);
     }
     let mut results = journal.late_results;
+    if context.level >= levels::SECOND_TRIES {
+        // The function folds only after their end.
+        let ended = |map| (map, Outcome::Cancelled("it has lost a race".to_owned()));
+        results.extend(stopping_maps.into_iter().map(ended));
+    }
     for operation in journal.open.into_values() {
         results.extend(reopen(context, run, operation));
     }

@@ -36,7 +36,7 @@ use crate::{
             ChildRefusal, ChildStart, ChildrenToEnd, IdUse, ParentRun, decide_start, is_repaired,
             reason_for_children, reason_for_withdrawn, refuse_for_attached, result_for_parent,
         },
-        run::{OpenKind, Run, TimeLimit, VersionRow},
+        run::{FinishedRun, OpenKind, Run, TimeLimit, VersionRow},
         run_order::RunOrder,
         step::truncated,
         warning::Warning,
@@ -116,17 +116,7 @@ pub fn start_child<R: Rows>(
         leftover,
     )?;
     if let Some(earlier) = earlier {
-        if spec.detached
-            && parent.entity.is_some()
-            && context.level >= levels::REPEATED_CHILD_WARNING
-        {
-            parent.add_warnings(&[Warning::of_repeated_child(&spec.run)]);
-        }
-        delete_earlier_generation(context, &earlier)?;
-        child.merged_starts = earlier.merged_starts;
-        entities::state::inherit(context, &mut child, &earlier);
-        let is_restart = earlier_generation::is_tried_again(&child, &earlier);
-        earlier_generation::replace(context, &child, &earlier, is_restart)?;
+        replace_earlier(context, parent, &mut child, &earlier)?;
     }
     context.store_run(child);
     if spec.detached {
@@ -134,6 +124,23 @@ pub fn start_child<R: Rows>(
     }
     parent.children.add_open();
     Ok(None)
+}
+
+fn replace_earlier<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    parent: &mut Run,
+    child: &mut Run,
+    earlier: &FinishedRun,
+) -> Result<(), Fault> {
+    let is_detached = child.parent_run.as_ref().is_some_and(|link| link.detached);
+    if is_detached && parent.entity.is_some() && context.level >= levels::REPEATED_CHILD_WARNING {
+        parent.add_warnings(&[Warning::of_repeated_child(&child.id)]);
+    }
+    delete_earlier_generation(context, earlier)?;
+    child.merged_starts = earlier.merged_starts;
+    entities::state::inherit(context, child, earlier);
+    let is_restart = earlier_generation::is_tried_again(child, earlier);
+    earlier_generation::replace(context, child, earlier, is_restart)
 }
 
 /// Gives a run the output of a child of an earlier try, which a person may have repaired since.

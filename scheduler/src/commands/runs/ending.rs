@@ -211,15 +211,14 @@ fn stop_step<R: Rows>(
     Ok(())
 }
 
-/// An attempt that has begun and never reports may have read its key.
+/// Call it before a lease ends without a report, because the attempt may have read its key.
 pub fn note_unreported<R: Rows>(
     context: &ApplyContext<'_, R>,
     run: &mut Run,
     operation: OperationNo,
 ) {
-    let is_unreported =
-        |step: &Step| step.attempts.lease().is_some() || step.attempts.lost.is_some();
-    if context.level >= levels::SECOND_TRIES && run.step(operation).is_some_and(is_unreported) {
+    let is_leased = |step: &Step| step.attempts.lease().is_some();
+    if context.level >= levels::SECOND_TRIES && run.step(operation).is_some_and(is_leased) {
         run.note_keyed_step(operation);
     }
 }
@@ -248,9 +247,6 @@ pub fn close_step<R: Rows>(
     release_limits(context, run, operation)?;
     let step = run.step(operation);
     let saved = step.and_then(|step| step.attempts.saved_value().cloned());
-    if step.is_some_and(|step| step.attempts.lost.is_some()) {
-        note_unreported(context, run, operation);
-    }
     run.open.remove(&operation);
     if saved.is_some()
         && let Some(undo) = run.undo_mut(operation)

@@ -44,6 +44,19 @@ fn link_of(run: &AnyRun) -> Option<&ParentRun> {
     }
 }
 
+/// Whether the start of this child is going to be refused, for example because a person has restarted it and it is still open.
+pub(super) fn cannot_start(
+    rows: &impl ReadRows,
+    operation: &Operation,
+    leftover: &Leftover,
+) -> Result<bool, Fault> {
+    let (OperationKind::Child(spec), Some(id)) = (&operation.kind, leftover.child()) else {
+        return Ok(false);
+    };
+    Ok(spec.refusal.is_some()
+        || (!spec.detached && leftover.outcome.is_none() && rows.run(id)?.is_some()))
+}
+
 /// Gives a child the ID of its leftover, or else one that no other child of these tries has.
 pub(super) fn choose_id<R: Rows>(
     context: &mut ApplyContext<'_, R>,
@@ -68,9 +81,14 @@ pub(super) fn choose_id<R: Rows>(
     let holder = others
         .iter()
         .find(|(_, other)| other.child() == Some(&spec.run));
-    let is_chosen = child_id::chosen(&parent.id, spec).is_some();
+    let chosen = child_id::chosen(&parent.id, spec);
+    let is_chosen = chosen.is_some();
     let Some((number, holder)) = holder else {
-        if !is_chosen && is_used_in_this_generation(context, parent, &spec.run)? {
+        // The leftover of a child with a retry policy has only the ID of its last attempt.
+        let is_of_attempt = child_id::of_attempt_before(&spec.run).is_some()
+            || others.iter().any(|(_, other)| other.call.target == chosen);
+        if (!is_chosen || is_of_attempt) && is_used_in_this_generation(context, parent, &spec.run)?
+        {
             spec.run = free_id(context, &spec.run)?;
         }
         return Ok(());
@@ -81,7 +99,7 @@ pub(super) fn choose_id<R: Rows>(
         second_try: SecondTry::Afresh,
         ..Leftover::clone(holder)
     };
-    let is_needed = holder.second_try.asks() || standing::stands(context, holder)?;
+    let is_needed = holder.second_try.asks() || standing::stands_in_child(context, &spec.run)?;
     if is_needed && !is_chosen {
         spec.run = free_id(context, &spec.run)?;
         *claimed = Some(afresh).filter(|_| !holder.second_try.asks());
@@ -171,8 +189,8 @@ pub fn begin<R: Rows>(
         Some(_) | None => Vec::new(),
     };
     let before = match afresh.and_then(Leftover::child) {
-        Some(id) => Some(id.clone()).filter(|id| *id != child.id),
-        None => attempt_before(context, parent, operation, &child.id)?,
+        Some(id) if *id != child.id => Some(id.clone()),
+        Some(_) | None => attempt_before(context, parent, operation, &child.id)?,
     };
     if let Some(before) = before
         .map(|id| context.finished(&id))
@@ -262,6 +280,11 @@ fn follow_attempt<R: Rows>(
     };
     if let Some(repeated) = all.iter().find(is_repeated) {
         parent.add_warnings(&[Warning::of_retried_child(&before.id, &repeated.describe())]);
+    } else if before.last_fold().is_some() {
+        parent.add_warnings(&[Warning::of_retried_child(
+            &before.id,
+            "a step before its last fold",
+        )]);
     }
     let (children, others): (Vec<Leftover>, _) = all.into_iter().partition(is_attached);
     let children = children.into_iter().map(|child| Leftover {

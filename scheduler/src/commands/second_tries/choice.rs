@@ -38,12 +38,9 @@ pub fn apply<R: Rows>(
         tried.put(context, 0, Leftover::nothing(call.clone()));
         return Ok(Ok(format!("{} is new", call.describe())));
     };
-    let same_kind = |leftover: &Leftover| {
-        leftover.call.kind == call.kind && leftover.inheritance != Inheritance::Unknown
-    };
     let Some((_, leftover)) = candidates
         .iter()
-        .find(|(found, leftover)| *found == number && same_kind(leftover))
+        .find(|(found, leftover)| *found == number && leftover.can_be_same_as(call))
     else {
         let what = call.describe();
         return Ok(Err(format!(

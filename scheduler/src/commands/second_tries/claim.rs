@@ -65,14 +65,21 @@ pub fn claim<R: Rows>(
     })?;
     if search.repeated.is_none()
         && !follows_attempt
-        && !candidates(context, &tried, &call)?.is_empty()
+        && is_held_back(context, &tried, &call, &search)?
     {
         pause(run, call);
         return Ok(None);
     }
     warn_of_positions(context, run, &tried, &call)?;
+    if search.repeated.is_none() && !follows_attempt {
+        warn_of_other_child(run, &call, &search.others);
+    }
     if let Some((number, leftover)) = search.repeated {
-        claim.leftover = take(context, run, &tried, number, Arc::unwrap_or_clone(leftover));
+        claim.leftover = if children::cannot_start(context, operation, &leftover)? {
+            Some(Arc::unwrap_or_clone(leftover)) // it stays for the next try
+        } else {
+            take(context, run, &tried, number, Arc::unwrap_or_clone(leftover))
+        };
     }
     let request = run.entity.as_ref().map(|_| &tried.request);
     let position = Position {
@@ -82,10 +89,10 @@ pub fn claim<R: Rows>(
     };
     match &mut claim.operation.kind {
         OperationKind::Step(spec) => {
-            inherit_key(context, run, spec, &position, &mut claim.leftover)?
+            inherit_key(context, run, spec, &position, &mut claim.leftover)?;
         }
         OperationKind::Map(spec) => {
-            inherit_items(context, run, spec, &position, claim.leftover.as_ref())?
+            inherit_items(context, run, spec, &position, claim.leftover.as_ref())?;
         }
         OperationKind::Child(spec) => {
             let requested = spec.run.clone();
@@ -133,6 +140,23 @@ fn search(
     Ok(Search { repeated, others })
 }
 
+fn is_held_back(
+    rows: &impl ReadRows,
+    tried: &Tried,
+    call: &Signature,
+    search: &Search,
+) -> Result<bool, Fault> {
+    let mut is_held_back = search
+        .others
+        .iter()
+        .any(|(_, other)| other.holds_back(call));
+    tried.scan(rows, &Leftover::any_name(), |_, unknown| {
+        is_held_back |= unknown.holds_back(call);
+        false
+    })?;
+    Ok(is_held_back)
+}
+
 /// The leftovers that a call without a match may repeat all the same.
 pub fn candidates<R: ReadRows + ?Sized>(
     rows: &R,
@@ -142,9 +166,7 @@ pub fn candidates<R: ReadRows + ?Sized>(
     let mut candidates = Vec::new();
     for name in [&call.name, &Leftover::any_name()] {
         tried.scan(rows, name, |number, leftover| {
-            let is_similar =
-                leftover.inheritance == Inheritance::Unknown || call.may_repeat(&leftover.call);
-            if leftover.second_try.asks() && leftover.has_effect && is_similar {
+            if leftover.holds_back(call) {
                 candidates.push((number, leftover));
             }
             true
@@ -162,6 +184,14 @@ fn pause(run: &mut Run, call: Signature) {
     run.tries.ask_about(call);
 }
 
+fn may_need_warning(run: &Run, call: &Signature) -> bool {
+    call.position.is_some()
+        && call.key_name.is_none()
+        && !run
+            .warnings
+            .contains(&Warning::of_key_by_position(&call.name))
+}
+
 /// Warns if only their order tells two calls of an inline step apart.
 fn warn_of_positions<R: Rows>(
     context: &ApplyContext<'_, R>,
@@ -169,7 +199,7 @@ fn warn_of_positions<R: Rows>(
     tried: &Tried,
     call: &Signature,
 ) -> Result<(), Fault> {
-    if call.position.is_none() || call.key_name.is_some() {
+    if !may_need_warning(run, call) {
         return Ok(());
     }
     let mut is_repeated = false;
@@ -186,6 +216,19 @@ fn warn_of_positions<R: Rows>(
     Ok(())
 }
 
+/// Warns if the attempt before this one has started a child that this call may repeat with another input.
+fn warn_of_other_child(run: &mut Run, call: &Signature, others: &[Numbered]) {
+    let mut earlier = others
+        .iter()
+        .filter(|(_, other)| other.second_try == SecondTry::Afresh);
+    if let Some(child) = earlier
+        .find_map(|(_, other)| other.child())
+        .filter(|_| call.is_child())
+    {
+        run.add_warnings(&[Warning::of_child_with_other_input(child)]);
+    }
+}
+
 /// Removes a leftover from the rows. Returns it, unless there is nothing to inherit.
 fn take<R: Rows>(
     context: &mut ApplyContext<'_, R>,
@@ -195,7 +238,7 @@ fn take<R: Rows>(
     leftover: Leftover,
 ) -> Option<Leftover> {
     let call = &leftover.call;
-    if call.position.is_some() && call.key_name.is_none() && leftover.has_effect {
+    if leftover.has_effect && may_need_warning(run, call) {
         tried.put(context, number, Leftover::claimed(call.clone()));
     } else {
         context.delete(tried.key(&call.name, number));
@@ -336,7 +379,7 @@ pub fn continue_step<R: Rows>(
     spec: &StepSpec,
     leftover: &Leftover,
 ) -> Option<Outcome> {
-    let may_have_happened = matches!(leftover.state, EffectState::Done | EffectState::Unclear);
+    let may_have_happened = leftover.state.may_have_happened();
     if may_have_happened {
         remember_undo(run, operation);
         if let Some(undo) = run.undo_mut(operation) {

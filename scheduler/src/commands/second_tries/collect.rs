@@ -15,7 +15,9 @@ use crate::{
     values::{
         child_id,
         ended_operations::{EffectState, EndedOperation, EndedOperations},
-        leftover::{Inheritance, ItemKeys, Leftover, SecondTry, Signature, SignatureKind},
+        leftover::{
+            Continuation, Inheritance, ItemKeys, Leftover, SecondTry, Signature, SignatureKind,
+        },
         outgoing::{FailureOrigin, RequestTry, UNANSWERED},
         run::{FinishedRun, KeptOperations, KeySource, Run, UnansweredStep},
         step::PendingUndo,
@@ -131,6 +133,50 @@ impl<'a> EndedTry<'a> {
         second_try: SecondTry,
         is_requested_again: impl Fn(OperationNo) -> bool,
     ) -> Result<Vec<Leftover>, Fault> {
+        let unclaimed = self.unclaimed(rows)?;
+        let own = self
+            .own_leftovers(rows, second_try, &unclaimed)?
+            .into_iter();
+        let own = own.filter(|(operation, _)| is_requested_again(*operation));
+        let mut leftovers: Vec<Leftover> = own.map(|(_, leftover)| leftover).collect();
+        let not_requested = self.unanswered.iter().filter(|step| step.again.is_none());
+        leftovers.extend(not_requested.map(of_earlier_release));
+        leftovers.extend(unclaimed);
+        Ok(leftovers)
+    }
+
+    /// The steps and requests that have no second effect if this second try calls them again.
+    pub fn not_repeated<R: ReadRows + ?Sized>(
+        &self,
+        rows: &R,
+        second_try: SecondTry,
+    ) -> Result<BTreeSet<OperationNo>, Fault> {
+        let own = self.own_leftovers(rows, second_try, &self.unclaimed(rows)?)?;
+        let operations = own.into_iter().filter_map(|(operation, leftover)| {
+            let leftover = leftover.for_second_try(second_try)?;
+            let is_settled = leftover.state == EffectState::Done
+                || matches!(
+                    leftover.continuation(),
+                    Continuation::TakesResult | Continuation::Pauses
+                );
+            (is_settled && !leftover.call.is_child()).then_some(operation)
+        });
+        Ok(operations.collect())
+    }
+
+    fn unclaimed<R: ReadRows + ?Sized>(&self, rows: &R) -> Result<Vec<Leftover>, Fault> {
+        let tried = self
+            .request
+            .map_or(Tried::run(self.run), |id| Tried::request(self.run, id));
+        tried.unclaimed_list(rows)
+    }
+
+    fn own_leftovers<R: ReadRows + ?Sized>(
+        &self,
+        rows: &R,
+        second_try: SecondTry,
+        unclaimed: &[Leftover],
+    ) -> Result<BTreeMap<OperationNo, Leftover>, Fault> {
         let mut collector = Collector {
             ended: self,
             operations: self.operations(rows)?,
@@ -138,6 +184,8 @@ impl<'a> EndedTry<'a> {
             found: BTreeMap::new(),
             children: BTreeMap::new(),
             outcomes: BTreeMap::new(),
+            with_results: BTreeSet::new(),
+            undone_failures: Vec::new(),
         };
         let mut requested = Vec::new();
         if self.is_known {
@@ -146,17 +194,8 @@ impl<'a> EndedTry<'a> {
         for (operation, call) in requested {
             collector.add(rows, &operation, call)?;
         }
-        collector.keep_caught_failures();
-        let found = collector.found.into_iter();
-        let found = found.filter(|(operation, _)| is_requested_again(*operation));
-        let mut leftovers: Vec<Leftover> = found.map(|(_, leftover)| leftover).collect();
-        let not_requested = self.unanswered.iter().filter(|step| step.again.is_none());
-        leftovers.extend(not_requested.map(of_earlier_release));
-        let tried = self
-            .request
-            .map_or(Tried::run(self.run), |id| Tried::request(self.run, id));
-        leftovers.extend(tried.unclaimed_list(rows)?);
-        Ok(leftovers)
+        collector.keep_caught_failures(unclaimed);
+        Ok(collector.found)
     }
 
     /// The key that an operation had.
@@ -212,17 +251,25 @@ struct Collector<'a> {
     /// The operation of each child, by its key in the code.
     children: BTreeMap<StepKey, OperationNo>,
     /// Those that a second try may take.
-    outcomes: BTreeMap<OperationNo, Option<Outcome>>,
+    outcomes: BTreeMap<OperationNo, Outcome>,
+    /// The operations that are not executed again if they have completed.
+    with_results: BTreeSet<OperationNo>,
+    /// Failed steps whose undos have run. They are left only if their failures stay.
+    undone_failures: Vec<(OperationNo, Leftover)>,
 }
 
 impl Collector<'_> {
     /// Keeps no inputs and only the outputs that are needed, because a journal can be larger than the memory.
     fn read_row(&mut self, row: &JournalRow, requested: &mut Vec<(Operation, Signature)>) {
         for (operation, outcome) in &row.outcomes {
-            let is_large =
-                matches!(outcome, Outcome::Done(output) if PayloadId::parse(output).is_some());
-            if let Some(kept) = self.outcomes.get_mut(operation).filter(|_| !is_large) {
-                *kept = Some(outcome.clone());
+            let is_kept = match outcome {
+                Outcome::Done(output) => {
+                    self.with_results.contains(operation) && PayloadId::parse(output).is_none()
+                }
+                _ => matches!(outcome, Outcome::Failed { .. }),
+            };
+            if is_kept {
+                self.outcomes.insert(*operation, outcome.clone());
             }
         }
         for operation in &row.operations {
@@ -246,7 +293,7 @@ impl Collector<'_> {
                 _ => false,
             };
             if has_result {
-                self.outcomes.insert(operation.number, None);
+                self.with_results.insert(operation.number);
             }
             requested.push((operation, call));
         }
@@ -263,7 +310,7 @@ impl Collector<'_> {
             .operations
             .get(number)
             .expect("only known operations are read");
-        let outcome = self.outcomes.get(&number).cloned().flatten();
+        let outcome = self.outcomes.get(&number).cloned();
         let leftover = Leftover {
             state: known.result,
             has_effect: true,
@@ -271,8 +318,22 @@ impl Collector<'_> {
             ..Leftover::nothing(call)
         };
         match &operation.kind {
-            OperationKind::Step(_) if known.result == EffectState::Undone => {
-                self.forget_name(&leftover.call)
+            OperationKind::Step(spec) if known.result == EffectState::Undone => {
+                if known.failure.is_some() {
+                    let key = self.ended.key_of(
+                        rows,
+                        number,
+                        spec,
+                        Occurrence::Step(operation.key.occurrence),
+                    )?;
+                    let failed = Leftover {
+                        has_effect: false,
+                        inheritance: Inheritance::Key(key),
+                        ..leftover.clone()
+                    };
+                    self.undone_failures.push((number, failed));
+                }
+                self.forget_name(&leftover.call);
             }
             OperationKind::Step(spec) => {
                 let occurrence = Occurrence::Step(operation.key.occurrence);
@@ -311,8 +372,8 @@ impl Collector<'_> {
     }
 
     /// In a handler, a step without an effect gets its key from its position again, which does no harm.
-    fn is_needed(&self, has_effect: bool, inherits: bool) -> bool {
-        has_effect || inherits || self.ended.request.is_none() || self.keeps_all_results
+    fn needs_all_steps(&self) -> bool {
+        self.ended.request.is_none() || self.keeps_all_results
     }
 
     fn of_step(
@@ -324,19 +385,19 @@ impl Collector<'_> {
     ) -> Option<Leftover> {
         let Some(request) = &spec.request else {
             let has_effect = self.has_effect(spec);
-            return self
-                .is_needed(has_effect, spec.inherited_key.is_some())
-                .then(|| Leftover {
-                    has_effect,
-                    inheritance: Inheritance::Key(key),
-                    ..leftover
-                });
+            let is_needed = has_effect || spec.inherited_key.is_some() || self.needs_all_steps();
+            return is_needed.then(|| Leftover {
+                has_effect,
+                inheritance: Inheritance::Key(key),
+                ..leftover
+            });
         };
         if request.send_after.is_some() && spec.key_name.is_some() {
             return None; // its receiver recognizes it, and takes it now if it was terminated then
         }
         let origin = known.failure.as_ref().map(|(_, origin)| *origin);
-        let was_received = origin.is_some_and(|origin| origin != FailureOrigin::NotReceived);
+        let was_received = leftover.state == EffectState::Done
+            || origin.is_some_and(|origin| origin != FailureOrigin::NotReceived);
         let is_refused = known
             .failure
             .as_ref()
@@ -365,7 +426,7 @@ impl Collector<'_> {
         spec: &MapSpec,
     ) -> Result<Option<Leftover>, Fault> {
         let has_effect = self.has_effect(&spec.step);
-        if !self.is_needed(has_effect, !spec.inherited_keys.is_empty()) {
+        if !has_effect && spec.inherited_keys.is_empty() && !self.needs_all_steps() {
             return Ok(None);
         }
         let (number, call) = (operation.number, operation.key.occurrence);
@@ -422,8 +483,12 @@ impl Collector<'_> {
 
     /// Of a child with a retry policy, only the last attempt is left. It has inherited from the others.
     fn add_child(&mut self, leftover: Leftover, operation: &Operation, spec: &ChildSpec) {
-        if spec.detached && leftover.state != EffectState::Done {
-            return;
+        let is_refused = matches!(
+            self.outcomes.get(&operation.number),
+            Some(Outcome::Failed { attempts: 0, .. })
+        );
+        if is_refused || (spec.detached && leftover.state != EffectState::Done) {
+            return; // the ID may be that of another child
         }
         let before = child_id::key_of_attempt_before(&operation.key);
         let before = before.and_then(|key| self.found.remove(self.children.get(&key)?));
@@ -437,9 +502,9 @@ impl Collector<'_> {
         self.found.insert(operation.number, leftover);
     }
 
-    /// A request or a child stays failed if the function has seen that, and has then done something that may stand. It may
-    /// have paid in another way. This does not hold for the failure with which the try has ended.
-    fn keep_caught_failures(&mut self) {
+    /// An operation stays failed if the function has seen that, and has then done something that may stand. It may have paid
+    /// in another way. This does not hold for the failure with which the try has ended.
+    fn keep_caught_failures(&mut self, unclaimed: &[Leftover]) {
         let last = self.operations.last_seen_failure();
         let ending = last
             .filter(|(_, code)| Some(*code) == self.ended.code)
@@ -448,21 +513,28 @@ impl Collector<'_> {
             .found
             .iter()
             .rfind(|(_, leftover)| leftover.may_stand());
-        let last_standing = standing.map(|(operation, _)| *operation);
+        let mut last_standing = standing.map(|(operation, _)| *operation);
+        if unclaimed.iter().any(Leftover::may_stand) {
+            last_standing = Some(OperationNo(u32::MAX)); // this try has not got as far as the one before it
+        }
+        let caught = |operation: OperationNo| {
+            let seen_before = self.operations.get(operation)?.seen_before()?;
+            let is_caught = last_standing >= Some(seen_before) && Some(operation) != ending;
+            self.outcomes
+                .get(&operation)
+                .filter(|outcome| is_caught && !outcome.is_done())
+                .cloned()
+        };
         for (operation, leftover) in &mut self.found {
-            let seen_before = self
-                .operations
-                .get(*operation)
-                .and_then(EndedOperation::seen_before);
-            let is_caught =
-                seen_before.is_some() && last_standing >= seen_before && Some(*operation) != ending;
-            // A step is asked again with its key, and its service gives the same answer.
-            let is_kept =
-                is_caught && (leftover.call.kind != SignatureKind::Step || self.keeps_all_results);
-            if let Some(Some(failure @ Outcome::Failed { attempts: 1.., .. })) =
-                self.outcomes.get(operation).filter(|_| is_kept)
-            {
-                leftover.outcome = Some(failure.clone());
+            // A map has the outcomes of its items besides.
+            if leftover.outcome.is_none() && leftover.call.kind != SignatureKind::Map {
+                leftover.outcome = caught(*operation);
+            }
+        }
+        for (operation, mut leftover) in std::mem::take(&mut self.undone_failures) {
+            leftover.outcome = caught(operation);
+            if leftover.outcome.is_some() {
+                self.found.insert(operation, leftover);
             }
         }
     }

@@ -6,6 +6,7 @@ use super::{Tried, collect::EndedTry, for_second_try, standing};
 use crate::{
     apply_context::ApplyContext,
     commands::{requests::open_requests, steps::named_keys},
+    entry::OperationKind,
     ids::{RequestId, RunId},
     levels, losses,
     reply::End,
@@ -16,10 +17,11 @@ use crate::{
         outgoing::RequestTry,
         request::{OpenRequest, RequestInput, RequestRecord, WhichTry},
         run::Run,
+        step::PendingUndo,
     },
 };
 
-pub(super) fn request_in_progress<R: ReadRows + ?Sized>(
+pub fn request_in_progress<R: ReadRows + ?Sized>(
     rows: &R,
     run: &Run,
 ) -> Result<Option<RequestId>, Fault> {
@@ -47,13 +49,25 @@ pub fn leftovers<R: Rows>(
         let unclaimed = Tried::request(&run.id, &id).unclaimed_list(context)?;
         return Ok(for_second_try(unclaimed, second_try));
     }
-    // A termination has interrupted these undos. They count as done, as in a restart.
+    // A termination has interrupted these undos. They count as done, as in a restart, where a key name keeps its key unless
+    // its undo is still running.
     for undo in run.undos.iter().filter(|undo| undo.attempts.is_some()) {
-        named_keys::retire(context, run, undo.key)?;
+        if !has_key_name(context, run, undo)? {
+            named_keys::retire(context, run, undo.key)?;
+        }
     }
     let leftovers =
         EndedTry::of_handler(run, &id, code).leftovers(context, second_try, |_| true)?;
     Ok(for_second_try(leftovers, second_try))
+}
+
+fn has_key_name<R: ReadRows>(rows: &R, run: &Run, undo: &PendingUndo) -> Result<bool, Fault> {
+    let row = rows.journal_row(&run.id, run.generation, undo.input_seq)?;
+    let mut operations = row.iter().flat_map(|row| &row.operations);
+    let step = operations.find(|operation| operation.number == undo.operation);
+    Ok(step.is_some_and(
+        |step| matches!(&step.kind, OperationKind::Step(spec) if spec.key_name.is_some()),
+    ))
 }
 
 /// Stores the leftovers of a request that has just got its outcome, if it can have another try. Reports them unless a dead
@@ -123,9 +137,11 @@ pub fn prepare<R: Rows>(
 ) -> Result<bool, Fault> {
     let tried = Tried::request(&run.id, id);
     let mut leftovers = tried.unclaimed_list(context)?;
-    if this_try.was_received && context.request(&run.id, id)?.is_none() {
-        leftovers.push(Leftover::unknown());
-    }
+    // A restart may come after any time, so it does not ask about a request that is forgotten.
+    let is_unknown = match context.request(&run.id, id)? {
+        Some(record) => !record.knows_leftovers,
+        None => this_try.second_try.asks(),
+    };
     if !this_try.second_try.asks() {
         for leftover in leftovers
             .iter()
@@ -134,7 +150,11 @@ pub fn prepare<R: Rows>(
             retire_failed(context, run, leftover)?;
         }
     }
-    tried.replace(context, for_second_try(leftovers, this_try.second_try))
+    leftovers = for_second_try(leftovers, this_try.second_try);
+    if this_try.was_received && is_unknown {
+        leftovers.push(Leftover::unknown());
+    }
+    tried.replace(context, leftovers)
 }
 
 /// A restart gives new keys to what has failed terminally, but those of a handler follow from its request.

@@ -3,6 +3,7 @@
 use super::collect::EndedTry;
 use crate::{
     apply_context::ApplyContext,
+    ids::RunId,
     levels, losses,
     rows::{Fault, ReadRows, Rows, TypedRows},
     values::{
@@ -25,12 +26,16 @@ struct Search<'a, R: ?Sized> {
 impl<R: ReadRows + ?Sized> Search<'_, R> {
     /// The receiver of a refused request reports what its own handler has left.
     fn stands(&mut self, leftover: &Leftover) -> Result<bool, Fault> {
-        let Some(id) = leftover
+        match leftover
             .child()
             .filter(|_| leftover.call.kind == SignatureKind::Child)
-        else {
-            return Ok(leftover.may_stand());
-        };
+        {
+            Some(id) => self.stands_in_child(id),
+            None => Ok(leftover.may_stand()),
+        }
+    }
+
+    fn stands_in_child(&mut self, id: &RunId) -> Result<bool, Fault> {
         let child = self
             .rows
             .finished(id)?
@@ -50,13 +55,13 @@ impl<R: ReadRows + ?Sized> Search<'_, R> {
     }
 }
 
-pub fn stands(rows: &impl ReadRows, leftover: &Leftover) -> Result<bool, Fault> {
+pub fn stands_in_child(rows: &impl ReadRows, id: &RunId) -> Result<bool, Fault> {
     let children_left = CHILDREN_READ_MAX;
     Search {
         rows,
         children_left,
     }
-    .stands(leftover)
+    .stands_in_child(id)
 }
 
 /// The first names of what may stand. `None` if nothing does.

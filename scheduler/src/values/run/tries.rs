@@ -1,4 +1,6 @@
-//! `Tries`: what a run knows as a second try, and what it notes for one. Of an entity, this concerns its request in progress.
+//! `Tries`: what a run knows as a second try, and what it notes for one.
+//!
+//! Of an entity, this concerns its request in progress.
 
 use super::{Run, part};
 use crate::{

@@ -88,6 +88,12 @@ async fn signal(
 pub struct ChangeRequest {
     /// Stored with the run.
     reason: Option<String>,
+    /// Only for a resume: the `unmatched` call repeats the leftover with this number, and gets its idempotency key or its result.
+    #[schema(value_type = Option<u32>, minimum = 1)]
+    same_as: Option<NonZeroU32>,
+    /// Only for a resume: the `unmatched` call is another effect, and gets a new key. Excludes `same_as`.
+    #[serde(default)]
+    as_new: bool,
 }
 
 impl ChangeRequest {
@@ -96,7 +102,8 @@ impl ChangeRequest {
             run_id: id.to_owned(),
             reason: self.reason.unwrap_or_default(),
             request_id: key.value,
-            ..Default::default()
+            same_as: self.same_as.map_or(0, NonZeroU32::get),
+            as_new: self.as_new,
         })
     }
 }
@@ -139,7 +146,11 @@ async fn terminate(
     Body(TerminateRequest { reason }): Body<TerminateRequest>,
 ) -> ApiResult<Changed> {
     let reason = Some(reason);
-    let request = ChangeRequest { reason };
+    let request = ChangeRequest {
+        reason,
+        same_as: None,
+        as_new: false,
+    };
     let reply = http.runs.terminate(request.into_wire(&id, key)).await;
     let reply = reply.map_err(|error| Problem::from(error).about("reason"))?;
     Ok(changed(id, reply))
@@ -161,40 +172,19 @@ async fn pause(
     Ok(changed(id, reply))
 }
 
-/// Why a run is resumed, and what its `unmatched` call is. Without a choice, the run pauses again if that call still matches no leftover.
-#[derive(Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct ResumeRequest {
-    /// Stored with the run.
-    reason: Option<String>,
-    /// The call repeats the leftover with this number, and gets its idempotency key or its result.
-    #[schema(value_type = Option<u32>, minimum = 1)]
-    same_as: Option<NonZeroU32>,
-    /// The call is another effect, and gets a new key. Excludes `same_as`.
-    #[serde(default)]
-    as_new: bool,
-}
-
 /// Resume a paused or quarantined run.
 #[utoipa::path(
     post, path = "/runs/{id}/resume", tag = "runs",
     params(("id" = String, Path), ("Idempotency-Key" = Option<String>, Header)),
-    request_body = Option<ResumeRequest>, responses((status = 200, body = Changed))
+    request_body = Option<ChangeRequest>, responses((status = 200, body = Changed))
 )]
 async fn resume(
     State(http): State<Arc<Http>>,
     Id(id): Id,
     key: IdempotencyKey,
-    Body(request): Body<ResumeRequest>,
+    Body(request): Body<ChangeRequest>,
 ) -> ApiResult<Changed> {
-    let message = v1::ChangeRequest {
-        run_id: id.clone(),
-        reason: request.reason.unwrap_or_default(),
-        request_id: key.value,
-        same_as: request.same_as.map_or(0, NonZeroU32::get),
-        as_new: request.as_new,
-    };
-    let reply = http.runs.resume(tonic::Request::new(message)).await?;
+    let reply = http.runs.resume(request.into_wire(&id, key)).await?;
     Ok(changed(id, reply))
 }
 

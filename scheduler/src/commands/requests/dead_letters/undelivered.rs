@@ -11,7 +11,7 @@ use crate::{
     commands::requests::outgoing,
     ids::{Generation, RequestId, RunId},
     losses::{self, Owner},
-    rows::{Fault, Rows},
+    rows::{Fault, Rows, TypedRows},
     time::Millis,
     values::{
         dead_letter::{DeadLetter, LetterClass},
@@ -29,8 +29,15 @@ pub fn keep<R: Rows>(
     (code, message): (&str, &str),
 ) -> Result<bool, Fault> {
     let place = context.next_place();
+    let mut id = format!("sent-{generation}-{}", place.0);
+    while context
+        .request(sender.id, &RequestId::from_stored(&id))?
+        .is_some()
+    {
+        id.push('+'); // a client may choose any ID
+    }
     let letter = DeadLetter {
-        id: RequestId::from_stored(&format!("sent-{generation}-{}", place.0)),
+        id: RequestId::from_stored(&id),
         name: request.spec.name.clone(),
         input: request.input.clone(),
         arrived: context.now,

@@ -9,15 +9,16 @@ use crate::{
     apply_context::ApplyContext,
     entry::{RequestReply, SettleOutgoing},
     ids::OperationNo,
-    levels,
+    levels, losses,
     rows::{Fault, Key, ReadRows, Row, Rows, TypedRows},
     time::Timestamp,
     values::{
         outgoing::{OutgoingKey, OutgoingRequest, TIMED_OUT, UNANSWERED},
         run::{FinishedRun, KeySource, Run},
         step::PendingUndo,
+        warning::Warning,
     },
-    views,
+    views::{self, AnyRun},
 };
 
 /// A restart counts an undo that has begun as done. But one that the other run has refused has changed nothing.
@@ -50,8 +51,11 @@ pub(super) fn settle<R: Rows>(
     request: &OutgoingRequest,
     command: &SettleOutgoing,
 ) -> Result<(), Fault> {
-    if request.undo_attempt.is_some() || matches!(command.reply, RequestReply::Value(_)) {
+    if request.undo_attempt.is_some() {
         return Ok(());
+    }
+    if matches!(command.reply, RequestReply::Value(_)) {
+        return report_unseen_reply(context, request);
     }
     let is_needless = |undo: &PendingUndo, numbered: KeySource| {
         let source = undo.inherited_key.as_deref().unwrap_or(&numbered);
@@ -95,6 +99,24 @@ pub(super) fn settle<R: Rows>(
         return Ok(()); // it was deleted
     }
     retire_if_withdrawn(context, request, command)
+}
+
+/// The restart of a workflow requests it again, but an entity may have committed the handler that has sent it.
+fn report_unseen_reply<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    request: &OutgoingRequest,
+) -> Result<(), Fault> {
+    let sender = views::run(context, &request.sender)?;
+    let owner = match sender
+        .as_ref()
+        .filter(|sender| sender.is_entity() && context.level >= levels::REPLIES_OF_LOSERS_REPORTED)
+    {
+        Some(AnyRun::Live(run)) => (&**run).into(),
+        Some(AnyRun::Final(run)) if !run.forgotten => (&**run).into(),
+        Some(AnyRun::Final(_)) | None => return Ok(()),
+    };
+    let warning = Warning::of_unseen_reply(&request.spec.run, &request.spec.name);
+    losses::add_warnings(context, owner, &[], &[warning])
 }
 
 /// Whether a restart has repeated a request under its old ID, only to learn that the termination had withdrawn it.

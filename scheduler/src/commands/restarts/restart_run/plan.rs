@@ -106,19 +106,33 @@ pub fn preview_restart<R: ReadRows>(
     let is_requested_again =
         |operation| !is_entity && (operation >= first || lost.contains(&operation));
     let children = find_not_started(rows, earlier, &version, is_requested_again)?;
+    let mut not_repeated = children.operations;
+    if !plan.leftovers.is_empty() {
+        not_repeated.extend(
+            EndedTry::of_run(earlier).not_repeated(rows, second_try_of(plan.kept.as_ref()))?,
+        );
+    }
     let is_repeated =
-        |operation| is_requested_again(operation) && !children.operations.contains(&operation);
+        |operation| is_requested_again(operation) && !not_repeated.contains(&operation);
+    let mut leftovers: Vec<Numbered> = (1..)
+        .zip(plan.leftovers.iter().cloned().map(Arc::new))
+        .collect();
+    leftovers.retain(|(_, leftover)| {
+        let is_named_already = |id| children.kept.contains(id) || children.open.contains(id);
+        !leftover.child().is_some_and(is_named_already)
+    });
+    let essential = plan
+        .leftovers
+        .iter()
+        .filter(|leftover| leftover.is_essential());
     Ok(Ok(RestartPreview {
         repeated: operations.repeated(first, is_repeated),
         kept_children: children.kept,
         open_children: children.open,
-        leftovers: second_tries::shown(
-            (1..)
-                .zip(plan.leftovers.iter().cloned().map(Arc::new))
-                .collect(),
-        ),
+        leftovers: second_tries::shown(leftovers),
         is_incomplete: !is_entity
             && (earlier.restart.is_none()
+                || essential.count() > bounds::LEFTOVERS_MAX
                 || (plan.kept.is_none() && earlier.last_fold().is_some())),
         earlier_version: earlier.version,
         version: version.version,
@@ -179,8 +193,21 @@ pub fn plan_restart<R: ReadRows>(
         Ok(kept) => kept,
         Err(rejected) => return Ok(Err(rejected)),
     };
+    let leftovers = leftovers_beside(rows, &earlier, &kept)?;
+    let count = leftovers
+        .iter()
+        .filter(|leftover| leftover.is_essential())
+        .count();
+    if count > bounds::LEFTOVERS_MAX && kept.repair.is_some() {
+        return Ok(Err(Rejected::TooLarge {
+            what: "operations whose keys or results the restart has to keep".to_owned(),
+            size: count as u64,
+            max: bounds::LEFTOVERS_MAX as u64,
+            advice: "restart from a step, or from the beginning".to_owned(),
+        }));
+    }
     Ok(Ok(RestartPlan {
-        leftovers: leftovers_beside(rows, &earlier, &kept)?,
+        leftovers,
         ended,
         earlier,
         kept: Some(kept),
@@ -189,6 +216,14 @@ pub fn plan_restart<R: ReadRows>(
 
 fn has_second_tries<R: ReadRows>(rows: &R) -> Result<bool, Fault> {
     Ok(rows.partition()?.unwrap_or_default().level >= levels::SECOND_TRIES)
+}
+
+fn second_try_of(kept: Option<&KeptSteps>) -> SecondTry {
+    if kept.is_some_and(|kept| kept.repair.is_some()) {
+        SecondTry::Restart
+    } else {
+        SecondTry::Afresh
+    }
 }
 
 /// The leftovers among the operations that a restart does not keep.
@@ -200,11 +235,7 @@ fn leftovers_beside<R: ReadRows>(
     if !has_second_tries(rows)? {
         return Ok(Vec::new());
     }
-    let second_try = if kept.repair.is_some() {
-        SecondTry::Restart
-    } else {
-        SecondTry::Afresh
-    };
+    let second_try = second_try_of(Some(kept));
     let is_dropped = |operation| !kept.journal.keeps(operation);
     let leftovers = EndedTry::of_run(earlier).leftovers(rows, second_try, is_dropped)?;
     Ok(second_tries::for_second_try(leftovers, second_try))
