@@ -74,7 +74,7 @@ fix: ## formats the code and applies lints
 
 ## Everything
 ci_parts = test second-tier-rust second-tier-typescript test-budgets test-namespaces test-console-short test-releases \
-  test-guest-faults test-bank faults
+  judge-ci test-guest-faults test-bank faults
 ci_early_parts = check-format check-typescript check-dependencies check-workflows second-tier-python test-databases test-nginx \
   test-openapi test-manifests test-wheels test-demo-typescript
 ci_background_parts = build-tests last-release check-rust check-python sim-ci
@@ -82,7 +82,7 @@ ci: ## runs the demo, and everything else that CI runs
 	@scripts/ci '$(ci_early_parts)' '$(ci_parts)' '$(ci_background_parts)'
 build-tests:
 	@$(ready)
-	scripts/test/rust --build --bin jepsen --bin budgets --example released
+	scripts/test/rust --build --bin jepsen --bin jepsen-judge --bin budgets --example released
 second-tier-%:
 	@LANGUAGES=$* $(MAKE) --no-print-directory test-second-tier
 last-release:
@@ -326,6 +326,16 @@ sim-ci: ## does the same with the few seeds that CI plays, and runs the short te
 	@$(MAKE) --no-print-directory sim-short SEEDS=0..200 CLUSTERS=0..5
 	$(simulated)
 	cargo test $(simulator_options) --test core_simulation
+judge-ci: ## plays the saved cases and a few generated programs in all languages (Node.js 20.19)
+	@scripts/setup $(python)
+	$(ready)
+	$(program) --bin jepsen-judge
+	PROGRAMS="$(programs)" JOBS=$(processors) scripts/test/judge 1 1000 200 60
+judge: ## plays 110,000 generated programs with an optimized build (SEED=1, SEEDS="100000 5000 5000")
+	@scripts/setup $(python)
+	$(ready)
+	cargo build --profile harness -p holdfast-judge -p holdfast --features holdfast/host --bin jepsen-judge --bin holdfast-host
+	PROGRAMS="$${CARGO_TARGET_DIR:-target}/harness" JOBS=$(processors) scripts/test/judge $(or $(SEED),1) $(or $(SEEDS),100000 5000 5000)
 test-guest-faults: ## briefly tests workers in Python and TypeScript under faults (Node.js 20.19)
 	@scripts/setup /proc $(python_with_venv)
 	$(ready)

@@ -1,4 +1,6 @@
-//! `Bank`: the ledger that the steps of all languages call. It holds each answer back until the play releases it.
+//! `Bank`: the ledger that the steps of all languages call.
+//!
+//! It holds each answer back until the play releases it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,7 +1,10 @@
-//! `Case`: a history with the programs that it starts. Its JSON is what interpreters get, and how a case is saved.
+//! `Case`: a history with the programs that it starts.
+//!
+//! Its JSON is what interpreters get, and how a case is saved.
 
-use std::{collections::BTreeMap, fmt};
+use std::{collections::BTreeMap, fmt, fs, path::Path};
 
+use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
 /// Names an operation. Programs have no loops, so each label stands for one effect, one booking or one run.
@@ -169,6 +172,12 @@ impl Op {
 }
 
 impl Case {
+    pub fn read(file: &Path) -> Result<Self> {
+        let name = file.display();
+        let text = fs::read_to_string(file).with_context(|| format!("cannot read {name}"))?;
+        serde_json::from_str(&text).with_context(|| format!("{name} is no case"))
+    }
+
     /// What clients start or send.
     pub fn roots(&self) -> impl Iterator<Item = &Op> {
         self.history

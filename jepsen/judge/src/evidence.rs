@@ -87,6 +87,21 @@ impl Evidence {
         self.runs.iter().any(|run| run.label == Some(label))
     }
 
+    /// How often a child with a retry policy has begun a further attempt.
+    pub fn retries_of(&self, label: Label) -> usize {
+        let attempts = self.runs.iter().filter(|run| run.label == Some(label));
+        let is_further = |run: &&SeenRun| {
+            run.id
+                .rsplit('~')
+                .next()
+                .is_some_and(|last| last.contains("+try"))
+        };
+        let summaries = attempts
+            .filter(is_further)
+            .filter_map(|run| run.description.summary.as_ref());
+        summaries.map(|summary| summary.generation as usize).sum()
+    }
+
     pub fn is_dead_letter(&self, label: Label) -> bool {
         let mut letters = self.runs.iter().flat_map(|run| &run.letters);
         letters.any(|letter| letter.label == label)

@@ -1,4 +1,6 @@
-//! Makes a case from a seed. Each seed switches about half of the constructs off, so that the others meet often.
+//! Makes a case from a seed.
+//!
+//! Each seed switches about half of the constructs off, so that the others meet often.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,6 @@
-//! The worker in Rust, which interprets programs. `start-guest` names the same in Python and TypeScript.
+//! The worker in Rust, which interprets programs.
+//!
+//! `start-guest` names the same in Python and TypeScript.
 
 use std::{
     cell::{Cell, RefCell},

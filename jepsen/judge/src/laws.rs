@@ -1,4 +1,6 @@
-//! The laws. Each exception has its sentence of the manual, which a test looks up there.
+//! The laws.
+//!
+//! Each exception has its sentence of the manual, which a test looks up there.
 
 use std::collections::BTreeMap;
 
@@ -58,6 +60,47 @@ pub enum Exception {
     RetriedChild,
     InlineByPosition,
     UndoneBeforeFold,
+}
+
+impl Exception {
+    pub const ALL: [Self; 8] = [
+        Self::Announced(Announcement::DroppedWork),
+        Self::Announced(Announcement::FromBeginning),
+        Self::Announced(Announcement::OtherInput),
+        Self::Announced(Announcement::InterruptedUndo),
+        Self::Announced(Announcement::FoldedChild),
+        Self::RetriedChild,
+        Self::InlineByPosition,
+        Self::UndoneBeforeFold,
+    ];
+
+    /// What the manual says about it, in `docs/operate/second-tries.md` or `restart.md`.
+    pub fn sentence(self) -> &'static str {
+        match self {
+            Self::Announced(Announcement::DroppedWork) => {
+                "A restart repeats the completed work that it drops, with new keys, except under key names."
+            }
+            Self::Announced(Announcement::FromBeginning) => {
+                "A restart from the beginning or from a step gives new keys to all that it repeats, except under key names."
+            }
+            Self::Announced(Announcement::OtherInput) => {
+                "In a restart, an operation with another input gets a new key, although the old effect may stand."
+            }
+            Self::Announced(Announcement::InterruptedUndo) => {
+                "An undo that a termination has interrupted gives its step a new key, so finish the undo by hand first."
+            }
+            Self::Announced(Announcement::FoldedChild) => {
+                "A child that has folded repeats its rounds."
+            }
+            Self::RetriedChild => {
+                "A retried child has new keys except under key names, and its parent gets a warning if an effect may happen twice."
+            }
+            Self::InlineByPosition => "Inline steps without an input match by position.",
+            Self::UndoneBeforeFold => {
+                "The state of a restarted loop still counts the undone steps from before the fold, and the run gets a warning."
+            }
+        }
+    }
 }
 
 /// What the laws have judged and excused.
@@ -226,7 +269,13 @@ impl<'a> Court<'a> {
 
     fn key(&mut self) {
         for (key, labels) in &self.evidence.ledger.keys {
-            let first = labels.first().copied().unwrap_or_default();
+            let is_named =
+                |label: &Label| self.case.op(*label).is_some_and(|op| op.has(Flag::KeyName));
+            let first = labels
+                .iter()
+                .copied()
+                .min_by_key(is_named)
+                .unwrap_or_default();
             self.check(Law::Key, labels.len() == 1, first, || {
                 format!("the payments {labels:?} have the key {key}")
             });
@@ -258,14 +307,21 @@ impl<'a> Court<'a> {
             let mut below = path[position..].iter();
             let first_call =
                 below.find(|op| op.op == Kind::Pay || op.is_unit() && op.op != Kind::Child);
-            let is_named = first_call.is_some_and(|call| call.has(Flag::KeyName));
+            let mut inner_children = path[position + 1..]
+                .iter()
+                .take_while(|op| op.op != Kind::Pay);
+            let is_named = first_call.is_some_and(|call| call.has(Flag::KeyName))
+                && !inner_children.any(|op| op.op == Kind::Child && op.has(Flag::Stamp));
             // The receiver of a refused request reports what its handler has left.
             let is_warned = self.evidence.is_reported("STARTED_AGAIN")
                 || first_call.is_some_and(|call| {
                     call.op == Kind::Request && self.evidence.is_reported("NOT_UNDONE")
                 });
             if child.has(Flag::Retry) && !is_named && is_warned {
-                reasons.extend(vec![Exception::RetriedChild; 1 + reasons.len()]);
+                reasons.extend(vec![
+                    Exception::RetriedChild;
+                    self.evidence.retries_of(child.label)
+                ]);
             }
         }
         reasons
@@ -397,7 +453,6 @@ impl<'a> Court<'a> {
     }
 
     fn heals(&mut self) {
-        const REMAINING: [&str; 3] = ["DECIDED", "TIMED_OUT", "CHILD_TIMED_OUT"];
         let trouble = self.evidence.trouble.clone();
         self.check(Law::Heals, trouble.is_none(), 0, || {
             trouble.unwrap_or_default()
@@ -420,20 +475,32 @@ impl<'a> Court<'a> {
                 Status::Completed => true,
                 _ if run.label.is_none() => is_idle,
                 status if is_child => status.is_final(),
-                _ => REMAINING.contains(&code),
+                _ => self.may_remain(code),
             };
             self.check(Law::Heals, is_well, 0, || {
                 format!("{id} stays {} {code} {}", run.status, description.reason)
             });
             for letter in &run.letters {
-                self.check(
-                    Law::Heals,
-                    REMAINING.contains(&letter.code.as_str()),
-                    0,
-                    || format!("#{} stays a dead letter with {}", letter.label, letter.code),
-                );
+                let may_remain = self.may_remain(&letter.code);
+                self.check(Law::Heals, may_remain, 0, || {
+                    format!("#{} stays a dead letter with {}", letter.label, letter.code)
+                });
             }
         }
+    }
+
+    /// A program that is meant to run twice cannot give two children the same ID.
+    fn may_remain(&mut self, code: &str) -> bool {
+        if code == "CHILD_ID_IN_USE" {
+            let children = self.ops(|op| op.has(Flag::OwnId)).into_iter();
+            let reason = children
+                .flat_map(|child| self.reasons_to_repeat(child))
+                .next();
+            return reason
+                .map(|reason| self.excuse(Law::Heals, reason))
+                .is_some();
+        }
+        ["DECIDED", "TIMED_OUT", "CHILD_TIMED_OUT"].contains(&code)
     }
 
     fn crash(&mut self, calm: &Evidence) {

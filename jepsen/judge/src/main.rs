@@ -3,7 +3,6 @@
 #![expect(clippy::print_stdout, reason = "the program reports to a person")]
 
 use std::{
-    fs,
     path::PathBuf,
     process::ExitCode,
     sync::atomic::{AtomicU64, Ordering},
@@ -11,7 +10,7 @@ use std::{
     time::Instant,
 };
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use clap::Parser;
 use holdfast_judge::{
     campaign::Judge,
@@ -139,9 +138,6 @@ impl Args {
         let Some(file) = self.files.get(usize::try_from(number)?) else {
             return Ok(None);
         };
-        let name = file.display().to_string();
-        let text = fs::read_to_string(file).with_context(|| format!("cannot read {name}"))?;
-        let case = serde_json::from_str(&text).with_context(|| format!("{name} is no case"))?;
-        Ok(Some((name, case)))
+        Ok(Some((file.display().to_string(), Case::read(file)?)))
     }
 }

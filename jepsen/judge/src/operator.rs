@@ -30,8 +30,9 @@ impl<'a> Play<'a> {
     /// Looks at all runs, and acts on each that needs it. Returns whether there was anything to do.
     pub async fn operate(&mut self) -> Result<bool> {
         self.observe().await?;
-        let runs = self.evidence.runs.clone();
-        // What is held comes first, because other runs may wait for it.
+        let mut runs = self.evidence.runs.clone();
+        // What is terminated or held comes first, because other runs may wait for it.
+        runs.sort_by_key(|run| run.status != Status::Terminated);
         for run in &runs {
             if self.unblock(run).await? {
                 return Ok(true);
@@ -48,14 +49,17 @@ impl<'a> Play<'a> {
 
     async fn unblock(&mut self, seen: &SeenRun) -> Result<bool> {
         let run = self.run(&seen.id);
+        let has_bug = seen.status == Status::Quarantined
+            || seen
+                .description
+                .reason
+                .contains("its function has panicked");
+        if has_bug && seen.label.is_none() {
+            // A refusal says that it is ending, or that its steps still run.
+            _ = self.theatre.stage.move_run(&seen.id, self.version);
+        }
         match seen.status {
-            Status::Quarantined => {
-                if seen.label.is_none() {
-                    // A refusal says that it is ending, or that its steps still run.
-                    _ = self.theatre.stage.move_run(&seen.id, self.version);
-                }
-                run.resume().await?;
-            }
+            Status::Quarantined => _ = run.resume().await?,
             Status::Paused => self.decide(seen).await?,
             Status::Terminated if seen.label.is_none() => _ = run.restart().await?,
             _ if seen
@@ -84,6 +88,10 @@ impl<'a> Play<'a> {
             let same = seen.description.leftovers.iter().find(is_same);
             let choice = same.map_or(Choice::New, |leftover| Choice::SameAs(leftover.number));
             self.trace(|| format!("operator: {choice:?} for {call:?}"));
+            let child = seen.label.and_then(|label| self.case.op(label));
+            if let Some(child) = child.filter(|child| choice == Choice::New && folds(child)) {
+                self.announce(child, Announcement::FoldedChild);
+            }
             run.resume_with(choice, "").await?;
             return Ok(());
         }
@@ -146,6 +154,24 @@ impl<'a> Play<'a> {
                 }
                 run.restart().await?;
             }
+            Err(refusal) if let Some(mut entry) = advised_entry(&refusal) => {
+                while let Err(refusal) = run
+                    .preview_restart(RestartFrom::Step(&format!("#{entry}")))
+                    .await
+                {
+                    let earlier = advised_entry(&refusal).filter(|earlier| *earlier < entry);
+                    entry = earlier.ok_or(refusal)?;
+                }
+                for recorded in self
+                    .read_journal(&seen.id)
+                    .await?
+                    .split_off(&entry)
+                    .values()
+                {
+                    self.announce(recorded.op, Announcement::FromBeginning);
+                }
+                run.restart_from(&format!("#{entry}")).await?;
+            }
             Err(refusal @ ClientError::Refused { .. }) => {
                 self.trace(|| format!("operator: cannot restart {}: {refusal}", seen.id));
                 return Ok(false);
@@ -191,10 +217,11 @@ impl<'a> Play<'a> {
             .rev()
             .nth(1)
             .filter(|above| above.op == Kind::Map);
-        if op.has(Flag::Stamp) || map.is_some_and(|map| map.has(Flag::Stamp)) {
+        let has_other_input = op.has(Flag::Stamp) || map.is_some_and(|map| map.has(Flag::Stamp));
+        if has_other_input && !op.has(Flag::KeyName) {
             return self.announce(op, Announcement::OtherInput);
         }
-        if op.script().iter().any(|inner| inner.op == Kind::Fold) {
+        if folds(op) {
             return self.announce(op, Announcement::FoldedChild);
         }
         for inner in op.scripts.iter().flatten() {
@@ -239,17 +266,20 @@ impl<'a> Play<'a> {
         note: Option<Label>,
     ) -> Result<Vec<(u32, Recorded<'a>)>> {
         let is_map = matches!(intent.kind, Some(intent::Kind::Map(_)));
-        let (name, input) = match intent.kind {
-            Some(intent::Kind::Child(child)) => (child.workflow, child.input),
+        let (name, label) = match intent.kind {
+            Some(intent::Kind::Child(child)) => (child.workflow, label_in(&child.input)),
             Some(
                 intent::Kind::Step(step)
                 | intent::Kind::Map(v1::MapIntent {
                     step: Some(step), ..
                 }),
-            ) => (step.step, step.input),
+            ) => (
+                step.step,
+                label_in(&step.input).or(step.key_name.parse().ok()),
+            ),
             _ => return Ok(Vec::new()),
         };
-        let label = label_in(&input).or(note);
+        let label = label.or(note);
         let path = self
             .case
             .path_to(label.ok_or_else(|| anyhow!("{name} has no label"))?);
@@ -265,6 +295,17 @@ impl<'a> Play<'a> {
         };
         Ok((first..).zip(ops.iter().map(record)).collect())
     }
+}
+
+/// The step from which the refusal of a restart advises to restart.
+fn advised_entry(refusal: &ClientError) -> Option<u32> {
+    let text = refusal.to_string();
+    let (_, rest) = text.split_once("restart from #")?;
+    rest.strip_suffix(" to run it again")?.parse().ok()
+}
+
+fn folds(op: &Op) -> bool {
+    op.script().iter().any(|inner| inner.op == Kind::Fold)
 }
 
 /// The payments and the other runs of a script, without what is inside of those runs.

@@ -34,6 +34,8 @@ pub(crate) struct Play<'a> {
     pub tries: BTreeMap<String, u32>,
     /// How long the ledger was when a request was last seen as refused.
     refused_at: BTreeMap<Label, usize>,
+    /// The bookings of the entities that have been idle for a day, and end as soon as their last request has stopped.
+    ending: BTreeMap<String, Vec<Booking>>,
     prefix: String,
     began: SystemTime,
     dice: StdRng,
@@ -51,6 +53,7 @@ pub(crate) async fn play(theatre: &mut Theatre, case: &Case, is_traced: bool) ->
         version: 0,
         tries: BTreeMap::new(),
         refused_at: BTreeMap::new(),
+        ending: BTreeMap::new(),
         prefix: format!("p{}", theatre.plays),
         began: theatre.cluster.now(),
         dice: StdRng::seed_from_u64(case.order),
@@ -200,11 +203,17 @@ impl Play<'_> {
 
     /// Keeps the bookings of the entities that end meanwhile.
     async fn pass_day(&mut self) -> Result<()> {
-        let before = self.bookings().await?;
+        self.ending = self.bookings().await?;
         self.theatre.cluster.advance(DAY + HORIZON).await;
-        for (id, bookings) in before {
-            if self.run(&id).status().await? == Status::Completed {
-                self.evidence.bookings.extend(bookings);
+        self.keep_ended_bookings().await
+    }
+
+    async fn keep_ended_bookings(&mut self) -> Result<()> {
+        for (id, bookings) in std::mem::take(&mut self.ending) {
+            match self.run(&id).status().await? {
+                Status::Completed => self.evidence.bookings.extend(bookings),
+                Status::Undoing => _ = self.ending.insert(id, bookings),
+                _ => {}
             }
         }
         Ok(())
@@ -224,6 +233,7 @@ impl Play<'_> {
 
     /// Reads all runs of the play, and notes what they report.
     pub async fn observe(&mut self) -> Result<()> {
+        self.keep_ended_bookings().await?;
         let mut list = self.theatre.client.runs().started_after(self.began);
         let mut summaries = list.page().await?.unwrap_or_default();
         summaries.retain(|run| run.id.starts_with(&self.id_of("")));

@@ -1,4 +1,6 @@
-//! `Theatre`: a test cluster with a worker in one of the languages, and the bank. It serves many plays.
+//! `Theatre`: a test cluster with a worker in one of the languages, and the bank.
+//!
+//! It serves many plays.
 
 use std::{
     env,

@@ -85,11 +85,11 @@ function accountOf(version: number) {
     handlers: {
       async book(cx, state, job: Job): Promise<string> {
         const interpreter = new Interpreter(cx, []);
-        interpreter.isOdd = state.bookings.length % 2 === 1;
-        interpreter.hasBug = version === VERSION_WITH_BUG;
+        interpreter.handler.isOdd = state.bookings.length % 2 === 1;
+        interpreter.handler.hasBug = version === VERSION_WITH_BUG;
         await interpreter.run(job.script);
         state.bookings.push({ label: job.label, receipts: interpreter.receipts });
-        return "x".repeat(interpreter.replyBytes);
+        return "x".repeat(interpreter.handler.replyBytes);
       },
 
       async unbook(_cx, state, job: Job): Promise<string> {
@@ -123,12 +123,12 @@ function retryOf(op: Op): RetryPolicy {
 class Interpreter {
   readonly cx: Cx;
   readonly receipts: number[];
-  isOdd = false;
-  hasBug = false;
-  replyBytes = 0;
+  /** All branches of a function share it. */
+  readonly handler: { isOdd: boolean; hasBug: boolean; replyBytes: number };
 
-  constructor(cx: Cx, receipts: number[]) {
+  constructor(cx: Cx, receipts: number[], handler = { isOdd: false, hasBug: false, replyBytes: 0 }) {
     this.cx = cx;
+    this.handler = handler;
     this.receipts = receipts;
   }
 
@@ -138,7 +138,8 @@ class Interpreter {
 
   async perform(op: Op): Promise<void> {
     const { cx } = this;
-    const branches = (op.scripts ?? []).map((script) => () => this.run(script));
+    const branchOf = (script: Op[]) => (own: Cx) => new Interpreter(own, this.receipts, this.handler).run(script);
+    const branches = (op.scripts ?? []).map(branchOf);
     switch (op.op) {
       case "pay":
         this.receipts.push(await this.pay(op));
@@ -177,7 +178,7 @@ class Interpreter {
         await cx.race(...branches);
         break;
       case "if_odd":
-        if (this.isOdd) await this.run(scriptOf(op));
+        if (this.handler.isOdd) await this.run(scriptOf(op));
         break;
       case "sleep":
         await cx.sleep("2s");
@@ -188,10 +189,10 @@ class Interpreter {
       case "fail":
         throw new Fail("DECIDED", "the program has decided so");
       case "bug":
-        if (this.hasBug) throw new TypeError("a deployed bug");
+        if (this.handler.hasBug) throw new TypeError("a deployed bug");
         break;
       case "bad_reply":
-        if (this.hasBug) this.replyBytes = 300_000;
+        if (this.handler.hasBug) this.handler.replyBytes = 300_000;
     }
   }
 
