@@ -7,6 +7,7 @@ use crate::{
     levels, losses,
     rows::{Fault, ReadRows, Rows, TypedRows},
     values::{
+        child_id,
         leftover::{Leftover, SecondTry, SignatureKind},
         run::Run,
         step::PendingUndo,
@@ -51,7 +52,11 @@ impl<R: ReadRows + ?Sized> Search<'_, R> {
                 return Ok(true);
             }
         }
-        Ok(false)
+        // The next attempt of a child inherits only what has a key name.
+        match child_id::of_attempt_before(id) {
+            Some(before) if self.rows.finished(&before)?.is_some() => self.stands_in_child(&before),
+            Some(_) | None => Ok(false),
+        }
     }
 }
 
