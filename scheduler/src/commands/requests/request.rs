@@ -53,16 +53,18 @@ pub fn send<R: Rows>(
     {
         return Ok(rejected.into());
     }
-    let mut first = settled_requests::remembered(context, &request.run, &request.id)?;
+    let stored = context.request(&request.run, &request.id)?;
+    let stored = stored.as_deref();
+    let mut first = settled_requests::remembered(context, &request.run, stored)?;
     let try_number = try_of(context, request).number;
-    if let Some(earlier) = first.as_ref().filter(|first| first.try_number < try_number) {
+    if let Some(earlier) = first.filter(|first| first.try_number < try_number) {
         if !earlier.can_be_tried_again(run.as_ref().is_some_and(AnyRun::is_entity)) {
             note_try(context, (&request.run, &request.id), earlier, try_number);
             return Ok(Reply::Done);
         }
         first = None;
     }
-    if let Some(first) = &first {
+    if let Some(first) = first {
         // A person may have said that a second try with another input is the same request.
         let has_same_input = first.digest == request.digest || first.try_number > 0;
         let is_same = |name| name == &request.name && has_same_input;
@@ -79,24 +81,24 @@ pub fn send<R: Rows>(
     }
     let begins = |start, run| start::begins_generation(start, run, context.level);
     match (&run, start) {
-        (Some(AnyRun::Live(run)), _) => send_to_open_run(context, request, run),
+        (Some(AnyRun::Live(run)), _) => send_to_open_run(context, request, stored, run),
         (None, None) => Ok(Rejected::NoSuchRun(request.run.clone()).into()),
-        (None, Some(start)) => start_and_send(context, request, start),
+        (None, Some(start)) => start_and_send(context, request, stored, start),
         (Some(AnyRun::Final(run)), _) if keeps_send(context, request, run) => {
             let input = input_of(context, request);
-            let record = new_record(context, request, run.generation)?;
+            let record = new_record(context, request, stored, run.generation);
             let refusal = Refusal::of_stopped_entity(run.end.status());
             dead_letters::store_refusal(context, (&**run).into(), input, record, &refusal)?;
             Ok(Reply::Done)
         }
         (Some(AnyRun::Final(run)), Some(start)) if run.entity_state.is_some() => {
-            send_to_ended_entity(context, request, start, run)
+            send_to_ended_entity(context, request, stored, start, run)
         }
         (Some(AnyRun::Final(run)), Some(start)) if begins(start, run) => {
-            start_and_send(context, request, start)
+            start_and_send(context, request, stored, start)
         }
         (Some(AnyRun::Final(_)), _) if first.is_some() => Ok(Reply::Done),
-        (Some(AnyRun::Final(run)), _) => send_to_ended_run(context, request, run),
+        (Some(AnyRun::Final(run)), _) => send_to_ended_run(context, request, stored, run),
     }
 }
 
@@ -195,6 +197,7 @@ pub fn overflow(run: &Run) -> Rejected {
 fn send_to_open_run<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     request: &SendRequest,
+    stored: Option<&RequestRecord>,
     run: &Run,
 ) -> Result<Reply, Fault> {
     let open = &run.open_requests;
@@ -209,7 +212,7 @@ fn send_to_open_run<R: Rows>(
     if is_held_back || !open.has_room_for(&request.input) && !is_awaited() {
         return Ok(overflow(run).into());
     }
-    let record = new_record(context, request, run.generation)?;
+    let record = new_record(context, request, stored, run.generation);
     queue(context, request, run.clone(), record)?;
     Ok(Reply::Done)
 }
@@ -218,13 +221,14 @@ fn send_to_open_run<R: Rows>(
 fn start_and_send<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     request: &SendRequest,
+    stored: Option<&RequestRecord>,
     start: &Start,
 ) -> Result<Reply, Fault> {
     let reply = start::start_or_attach(context, start)?;
     if let Some(run) = context.run(&request.run)? {
         let record = RequestRecord {
             has_started_run: true,
-            ..new_record(context, request, run.generation)?
+            ..new_record(context, request, stored, run.generation)
         };
         queue(context, request, Arc::unwrap_or_clone(run), record)?;
     }
@@ -251,6 +255,7 @@ fn keeps_send<R: Rows>(
 fn send_to_ended_entity<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     request: &SendRequest,
+    stored: Option<&RequestRecord>,
     start: &Start,
     run: &FinishedRun,
 ) -> Result<Reply, Fault> {
@@ -261,13 +266,14 @@ fn send_to_ended_entity<R: Rows>(
         if_ended: IfEnded::NewGeneration,
         ..start.clone()
     };
-    start_and_send(context, request, &start)
+    start_and_send(context, request, stored, &start)
 }
 
 /// The outcome is stored, so that a late repeat does not reach the next generation after the caller has given up.
 fn send_to_ended_run<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     request: &SendRequest,
+    stored: Option<&RequestRecord>,
     run: &FinishedRun,
 ) -> Result<Reply, Fault> {
     let start = request.start.as_ref();
@@ -277,7 +283,7 @@ fn send_to_ended_run<R: Rows>(
     if start.is_some_and(|start| start.workflow != run.workflow) {
         return Ok(Rejected::IdConflict(run.id.clone()).into());
     }
-    let record = new_record(context, request, run.generation)?;
+    let record = new_record(context, request, stored, run.generation);
     let outcome = RequestOutcome::NotReceived(run.end.status());
     settled_requests::store(context, (&run.id, &request.id), record, outcome)?;
     Ok(Reply::Done)
@@ -286,18 +292,17 @@ fn send_to_ended_run<R: Rows>(
 fn new_record<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     request: &SendRequest,
+    stored: Option<&RequestRecord>,
     generation: Generation,
-) -> Result<RequestRecord, Fault> {
-    let earlier = context.request(&request.run, &request.id)?;
-    let earlier = earlier.as_deref();
-    Ok(RequestRecord {
-        knows_leftovers: earlier.is_some_and(|earlier| earlier.knows_leftovers),
+) -> RequestRecord {
+    RequestRecord {
+        knows_leftovers: stored.is_some_and(|stored| stored.knows_leftovers),
         name: Some(request.name.clone()),
         digest: request.digest,
         try_number: try_of(context, request).number,
-        has_leftovers: earlier.is_some_and(|earlier| earlier.has_leftovers),
+        has_leftovers: stored.is_some_and(|stored| stored.has_leftovers),
         ..RequestRecord::new(generation, context.next_place())
-    })
+    }
 }
 
 fn input_of<R: Rows>(context: &ApplyContext<'_, R>, request: &SendRequest) -> RequestInput {

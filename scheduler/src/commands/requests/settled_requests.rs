@@ -64,13 +64,12 @@ pub fn store<R: Rows>(
 
 /// The record that makes a request a repeat. An entity ignores an expired one that is still stored. Otherwise a quiet account
 /// would take its half of a transfer for a repeat, while a busy one carries out the other half.
-pub fn remembered<R: Rows>(
+pub fn remembered<'r, R: Rows>(
     context: &ApplyContext<'_, R>,
     run: &RunId,
-    id: &RequestId,
-) -> Result<Option<Arc<RequestRecord>>, Fault> {
-    let record = context.request(run, id)?;
-    if let Some(record) = record.as_ref().filter(|record| record.is_settled())
+    stored: Option<&'r RequestRecord>,
+) -> Result<Option<&'r RequestRecord>, Fault> {
+    if let Some(record) = stored.filter(|record| record.is_settled())
         && let Some(period) = context
             .request_numbers(run)?
             .unwrap_or_default()
@@ -80,7 +79,7 @@ pub fn remembered<R: Rows>(
     {
         return Ok(None);
     }
-    Ok(record)
+    Ok(stored)
 }
 
 /// When an entity forgets its newest outcome, on the steady clock.
