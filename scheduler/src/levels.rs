@@ -340,3 +340,5 @@ pub const REFUSED_SENDS_KEPT: FeatureLevel = RELEASE_0_6_0;
 pub const REFUSED_RETRIES_KEPT: FeatureLevel = RELEASE_0_6_0;
 /// A request that loses a race is reported also if its reply has arrived before it is withdrawn.
 pub const REPLIES_OF_LOSERS_REPORTED: FeatureLevel = RELEASE_0_6_0;
+/// A probe also runs after a failed attempt, and passes the limits of its step.
+pub const PROBES_AFTER_FAILURES: FeatureLevel = RELEASE_0_6_0;

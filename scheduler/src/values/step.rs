@@ -454,8 +454,19 @@ impl Step {
     }
 
     /// Whether the next attempt needs a place at the step's limits.
-    pub fn is_limited(&self) -> bool {
-        self.phase == Phase::Body && !self.limits.is_empty()
+    pub fn is_limited(&self, level: FeatureLevel) -> bool {
+        let needs_place = self.phase == Phase::Body || level >= levels::PROBES_AFTER_FAILURES;
+        needs_place && !self.limits.is_empty()
+    }
+
+    /// Lets the probe run next if the last attempt has failed, because an error may only mean that a response was lost.
+    /// Call it when the wait for the retry ends, so that people see the step and its error until then.
+    pub fn probe_after_failure(&mut self) {
+        let is_retry = self.attempts.retry_at().is_some() && !self.attempts.is_polling();
+        let has_probe = matches!(self.certainty, Certainty::Reconcile(_));
+        if has_probe && (is_retry || self.attempts.is_held()) {
+            self.phase = Phase::Probe;
+        }
     }
 }
 

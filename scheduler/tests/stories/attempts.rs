@@ -3,7 +3,7 @@
 use holdfast_scheduler::{levels, views::AnyRun};
 
 use super::{
-    limits::{ONE_AT_A_TIME, limited, set},
+    limits::{ONE_AT_A_TIME, admit, limited, set, throttled},
     *,
 };
 
@@ -473,24 +473,82 @@ fn the_end_of_a_withdrawn_step_wakes_its_run_only_if_it_waits_for_nothing_else()
     }
 }
 
-#[test]
-fn a_probe_needs_no_place_at_the_limits_of_its_step() {
-    let mut story = Story::new();
-    let (a, b) = (story.worker("a"), story.worker("b"));
+/// Starts a run whose step has a probe and the limit `stripe`, and lets its first attempt fail.
+fn fail_probed_step(story: &mut Story, worker: SessionId, attempts_max: Option<u32>) -> RunId {
     story.send(set(ONE_AT_A_TIME, "1"));
     let id = story.start("order-1");
-    let mut driver = story.drive(&id, a);
+    let mut driver = story.drive(&id, worker);
     let OperationKind::Step(mut probed) = limited() else {
         unreachable!()
     };
     probed.certainty = Certainty::Reconcile(name("find"));
+    probed.retry.max_attempts = attempts_max;
     story.advance(&mut driver, vec![], vec![OperationKind::Step(probed)]);
-    story.lose_worker(a);
+    let failed = driver.failed(0);
+    story.advance(&mut driver, vec![failed], vec![]);
+    id
+}
 
-    let other = story.start("order-2");
-    let mut driver = story.drive(&other, b);
-    story.advance(&mut driver, vec![], vec![limited()]);
-    assert_eq!(driver.grants.len(), 1, "the place is free");
-    let probe = Work::Step(id, OperationNo(0));
-    assert_eq!(story.grant(probe, b), Reply::Done);
+fn next_handler(story: &Story, id: &RunId) -> Name {
+    let run = story.live_run(id);
+    run.step(OperationNo(0)).unwrap().handler_name().clone()
+}
+
+#[test]
+fn a_probe_runs_before_a_failed_step_is_retried_once_all_members_support_that() {
+    for (level, next) in [
+        (levels::RELEASE_0_5_0, "charge"),
+        (levels::PROBES_AFTER_FAILURES, "find"),
+    ] {
+        let mut story = Story::with_level(level);
+        let worker = story.worker("a");
+        let id = fail_probed_step(&mut story, worker, None);
+        assert!(story.explain(&id).contains("charge: attempt 1 failed"));
+        story.wait(100).fire_timers();
+        assert_eq!(next_handler(&story, &id), name(next));
+    }
+}
+
+#[test]
+fn a_probe_runs_first_when_a_person_resumes_a_step_that_has_given_up() {
+    let mut story = Story::new();
+    let worker = story.worker("a");
+    let id = fail_probed_step(&mut story, worker, Some(1));
+    assert_eq!(story.status(&id), Status::Paused);
+    story.send(RunAction::Resume.command(story.change(&id, "r")));
+    assert_eq!(next_handler(&story, &id), name("find"));
+}
+
+#[test]
+fn a_probe_holds_a_place_at_the_limits_of_its_step_until_it_has_answered() {
+    for answer in [
+        AttemptOutcome::Done(bytes("1")),
+        AttemptOutcome::Absent,
+        AttemptOutcome::Unsure("no statement".into()),
+        throttled(),
+    ] {
+        let mut story = Story::new();
+        let worker = story.worker("a");
+        let id = fail_probed_step(&mut story, worker, None);
+        story.wait(100).fire_timers();
+        assert_eq!(admit(&mut story), 1);
+        story.grant(Work::Step(id.clone(), OperationNo(0)), worker);
+        let fence = story.granted_fence();
+        story.report(&id, 0, fence, answer);
+        assert!(story.live_run(&id).steps().all(|(_, step)| !step.admitted));
+    }
+}
+
+#[test]
+fn a_throttled_probe_closes_the_limit_of_its_step() {
+    let mut story = Story::new();
+    let worker = story.worker("a");
+    let id = fail_probed_step(&mut story, worker, None);
+    story.wait(100).fire_timers();
+    admit(&mut story);
+    story.grant(Work::Step(id.clone(), OperationNo(0)), worker);
+    let fence = story.granted_fence();
+    story.report(&id, 0, fence, throttled());
+    assert_eq!(admit(&mut story), 0);
+    assert!(story.explain(&id).contains("find is waiting for limit"));
 }

@@ -40,7 +40,7 @@ pub fn schedule_step<R: Rows>(
     schedule_unadmitted_step(context, run, operation)?;
     let may_pass_now = run
         .step(operation)
-        .is_some_and(|step| step.is_local() && step.is_limited());
+        .is_some_and(|step| step.is_local() && step.is_limited(context.level));
     let Some(drive) = run.driver.lease.filter(|_| may_pass_now) else {
         return Ok(());
     };
@@ -66,7 +66,10 @@ pub fn schedule_unadmitted_step<R: Rows>(
         return Ok(());
     };
     step.leave_queues();
-    if step.is_limited() {
+    if context.level >= levels::PROBES_AFTER_FAILURES {
+        step.probe_after_failure();
+    }
+    if step.is_limited(context.level) {
         step.attempts.wait_for_limit(ticket, now);
         // Not the limits of all steps of the run, because an Advance may open many steps.
         for limit in step.limits.clone() {

@@ -116,16 +116,25 @@ fn finish_probe_attempt<R: Rows>(
         AttemptOutcome::Retryable { message, after, .. } => {
             retry_or_give_up(context, run, operation, message, *after)
         }
+        AttemptOutcome::Throttled {
+            limit,
+            after,
+            message,
+        } if context.level >= levels::PROBES_AFTER_FAILURES => {
+            throttle(context, run, operation, limit, *after, message)
+        }
         AttemptOutcome::Throttled { message, after, .. } => {
             retry_or_give_up(context, run, operation, message, Some(*after))
         }
         AttemptOutcome::Panicked(message) => retry_after_panic(context, run, operation, message),
         AttemptOutcome::Unsure(message) => {
+            release_limits(context, run, operation)?;
             let why = format!("its probe is unsure: {message}");
             hold_step(context, run, operation, &why);
             Ok(None)
         }
         AttemptOutcome::Terminal { message, .. } => {
+            release_limits(context, run, operation)?;
             let why = format!("its probe failed: {message}");
             hold_step(context, run, operation, &why);
             Ok(None)
