@@ -1,7 +1,10 @@
 """IDs as the host reads them."""
 
 from typing import overload
-from uuid import UUID
+from uuid import UUID, uuid4
+
+from ._context import current_attempt, warn_once
+from ._places import place_of
 
 Id = str | int | UUID
 """The ID of a run or of a request, a tenant, or the name of a key. An integer or a `UUID` stands for its text."""
@@ -20,3 +23,13 @@ def id_text(id: Id | None, what: str = "an ID or a key_name") -> str | None:
     if isinstance(id, int) and not isinstance(id, bool):
         return str(int(id))
     raise TypeError(f"{what} is a string, an integer or a UUID, and not of type {type(id).__name__}")
+
+
+def random_request_id(request: str) -> str:
+    attempt = current_attempt.get()
+    if attempt and not attempt._has_ended:
+        warn_once(
+            f"step {attempt.step} sends request {request} without an ID at {place_of()}, so a retry of the step sends "
+            "it again; use cx.request in the workflow, or an ID made from attempt.idempotency_key"
+        )
+    return str(uuid4())

@@ -432,6 +432,28 @@ def test_a_module_that_serves_again_when_it_is_imported_fails_only_that_attempt(
     assert node.run("order", "right", False).result(60) is None
 
 
+def test_a_program_that_multiprocessing_imports_starts_no_second_worker(node: Node) -> None:
+    program = node.write("""
+        import multiprocessing
+
+        @hf.step
+        def spawns() -> int | None:
+            child = multiprocessing.get_context("spawn").Process(target=int, daemon=True)
+            child.start()
+            child.join(30)
+            return child.exitcode
+
+        @hf.workflow
+        async def order(cx: hf.Cx, _: bool) -> int | None:
+            return await cx.step(spawns)
+
+        hf.serve(order, spawns, queue="q")  # here
+    """)
+    worker = node.serve(program)
+    assert node.run("order", "run", True).result(60) == 1
+    worker.wait_for(f"serve at {marked_line(program)} is called while a child process")
+
+
 def fake_host(folder: Path, output: bytes) -> str:
     (file := folder / "host").write_text(f"#!{sys.executable}\nimport os\nos.write(1, {output!r})\nos.read(0, 1)\n")
     file.chmod(0o755)

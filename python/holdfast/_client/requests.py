@@ -7,13 +7,12 @@ Then run `UPDATE=1 make test-python ONLY=made_from`.
 from __future__ import annotations
 
 import math
-import uuid
 from typing import Any, Generic, TypedDict, overload
 
 from .._definitions.entities import Handler, check_kind
 from .._errors import RequestFailed, RequestPending
 from .._host import wire
-from .._ids import Id, id_text
+from .._ids import Id, id_text, random_request_id
 from .._inputs import In, Out, T
 from .._names import Request
 from .._results import RequestStatus
@@ -132,7 +131,7 @@ class RequestMethods:
             "input": self._connection.send(f"the input of request {request.name}", input, request._input_sender),
             "to": {"start": self._start} if self._start else {"run": run},
         }
-        id = (self._request or str(uuid.uuid4())) if id is None else id_text(id)
+        id = (self._request or random_request_id(request.name)) if id is None else id_text(id)
         return SentRequest(self._connection, self.id, id, request, fields)
 
 

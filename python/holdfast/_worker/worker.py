@@ -6,6 +6,7 @@ import os
 import signal
 import sys
 import threading
+import traceback
 from collections.abc import Iterator
 from concurrent.futures import Future
 from contextlib import contextmanager, suppress
@@ -263,6 +264,11 @@ def serve(
             f"serve at {place_of()} is called while the one at {first} runs, maybe because its module is imported or "
             'reloaded; call it only under `if __name__ == "__main__":`'
         )
+    if _is_imported_by_multiprocessing():
+        raise RuntimeError(
+            f"serve at {place_of()} is called while a child process of multiprocessing imports the program, so it would "
+            'start another worker instead of its task; call it only under `if __name__ == "__main__":`'
+        )
     _show_log_by_default()
     worker = Worker(*code, queue=queue, client=client, **options)
     worker._waits_for_cluster = False  # the address may be wrong, and a supervisor starts the program again
@@ -278,6 +284,13 @@ def serve(
         sys.exit(1)  # the log has the reason
     finally:
         del _serving[os.getpid()]
+
+
+def _is_imported_by_multiprocessing() -> bool:
+    frames = (frame for frame, _ in traceback.walk_stack(sys._getframe()))
+    return any(
+        frame.f_code.co_name == "<module>" and frame.f_globals.get("__name__") == "__mp_main__" for frame in frames
+    )
 
 
 def _show_log_by_default() -> None:

@@ -13,6 +13,7 @@ from contextvars import copy_context
 from datetime import datetime, timedelta
 from typing import Any, Generic, NewType, NoReturn, Unpack, overload
 
+from .._context import warn_once
 from .._definitions.entities import Handler, check_kind
 from .._definitions.step_options import Registered, defaults_of, warn_of_role
 from .._definitions.steps import Step
@@ -81,7 +82,7 @@ class Cx:
         self._function = function
         self._local_steps = local_steps
         self._patches: dict[str, bool] = {}
-        self._state_of_fold: Converter = OWN_CLASS
+        self._state_of_fold: Converter | None = None
         self._schedule_zone: str | None = None
 
     @overload
@@ -828,7 +829,12 @@ class Cx:
                 cx.fold(days + 1)
             ```
         """
-        text = self._function.send_result("the state of a fold", state, self._state_of_fold)
+        if state is not None and self._state_of_fold is None:
+            warn_once(
+                f"workflow {self._function.workflow} folds at {place_of()}, but has not called cx.folded, "
+                "so it begins again without this state; read the state with cx.folded first"
+            )
+        text = self._function.send_result("the state of a fold", state, self._state_of_fold or OWN_CLASS)
         fields: wire.ActionFold = {"state": text, "upgrade": True} if upgrade else {"state": text}
         self._function.end({"fold": fields}, place_of())
         raise Dropped

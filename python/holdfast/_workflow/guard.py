@@ -12,6 +12,7 @@ import gc
 import inspect
 import os
 import random
+import socket
 import sys
 import threading
 import time
@@ -47,6 +48,9 @@ _FILE_STATUS = Finding("a file (stat)")
 _PRINT = Finding("print", "replays repeat it, so use logging")
 _SLEEP = Finding("time.sleep", "use `await asyncio.sleep(…)`")
 _THREAD = Finding("a thread")
+_OPEN_CONNECTION = Finding("a connection", "replays repeat what it sends, so move it into a step")
+# These get only a warning, also in tests. A connection may carry metrics, or lead to a table that never changes.
+_TOLERATED = (_PRINT, _OPEN_CONNECTION)
 
 _FORBIDDEN_EVENTS = {
     **dict.fromkeys(["open", "os.listdir", "os.scandir", "os.remove", "os.rename", "os.mkdir"], "a file"),
@@ -201,14 +205,14 @@ def _on_audit(event: str, arguments: tuple[object, ...]) -> None:
 
 def _on_call(frame: FrameType, event: str, called: Any) -> None:
     # Python calls this four times for each call, so the usual events leave first.
-    if event != "c_call" and (event != "call" or frame.f_code.co_name not in _NAMES_WITH_CHANCE):
+    if event != "c_call" and (event != "call" or frame.f_code.co_name not in _WATCHED_NAMES):
         return
     finding = _finding_of(frame, event, called)
     if finding is None or (finding in (_CLOCK, _CHANCE, _LOCAL_TIME) and _allows_clocks.get()):
         return
     if (function := _checked_function()) is None:
         return
-    if finding in (_SLEEP, _THREAD) or (function.findings == "refuse" and finding is not _PRINT):
+    if finding in (_SLEEP, _THREAD) or (function.findings == "refuse" and finding not in _TOLERATED):
         function.refuse(*finding)
     _warn_once(f"workflow {function.workflow}: at {place_of()} it uses {finding.what}; {finding.advice}")
 
@@ -219,6 +223,8 @@ def _finding_of(frame: FrameType, event: str, called: Any) -> Finding | None:
     if event != "call":
         return None
     code = frame.f_code
+    if code.co_name in _QUERIES:
+        return _OPEN_CONNECTION if _is_of_database(frame.f_locals.get("self")) else None
     if code is _SEED_CODE:
         return _CHANCE if frame.f_locals["a"] is None else None
     return _CHANCE if code is _UUID1_CODE else None
@@ -226,7 +232,8 @@ def _finding_of(frame: FrameType, event: str, called: Any) -> Finding | None:
 
 _SEED_CODE = random.Random.seed.__code__
 _UUID1_CODE = uuid.uuid1.__code__
-_NAMES_WITH_CHANCE = frozenset({_SEED_CODE.co_name, _UUID1_CODE.co_name})
+_QUERIES = frozenset({"execute", "executemany", "executescript"})
+_WATCHED_NAMES = _QUERIES | {_SEED_CODE.co_name, _UUID1_CODE.co_name}
 _POSIX = sys.modules[os.name]
 
 
@@ -243,7 +250,20 @@ def _finding_of_builtin(caller: FrameType, called: Any) -> Finding | None:
         return _CLOCK
     if name == "start_new_thread":  # Python 3.11 does not report it to audit hooks
         return _THREAD
+    if (name in _QUERIES and _is_of_database(owner)) or (name in ("send", "sendall", "write") and _is_network(owner)):
+        return _OPEN_CONNECTION
     return _PRINT if called is print else None
+
+
+def _is_of_database(owner: object) -> bool:
+    """Whether it is a cursor or a connection of the DB-API. Most drivers do their I/O in C, which no audit hook sees."""
+    return hasattr(type(owner), "fetchone") or hasattr(type(owner), "cursor")
+
+
+def _is_network(owner: object) -> bool:
+    """Event loops wake each other through Unix sockets."""
+    is_plain = isinstance(owner, socket.socket) and owner.family in (socket.AF_INET, socket.AF_INET6)
+    return is_plain or type(owner).__name__ == "_SSLSocket"
 
 
 def _count_arguments(caller: FrameType) -> float:

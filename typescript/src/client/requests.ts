@@ -1,8 +1,12 @@
 // `SentRequest`: one request to a run.
 
+import { randomUUID } from "node:crypto";
+import { context } from "../context.ts";
 import type { RequestType } from "../definitions/names.ts";
 import { type Duration, ms } from "../duration.ts";
 import type * as wire from "../host/wire.ts";
+import { warnOnce } from "../log.ts";
+import { currentPlace } from "../places.ts";
 import { decode } from "../values/index.ts";
 import type { Connection } from "./connection.ts";
 import { RequestFailed, RequestPending } from "./errors.ts";
@@ -32,6 +36,18 @@ export interface RequestOptions extends SendOptions, ReplyOptions {}
 
 /** @internal */
 export type NewRequest = Pick<wire.NewRequest, "name" | "input" | "to">;
+
+/** @internal */
+export function randomRequestId(request: string): string {
+  const attempt = context.attempts.getStore();
+  if (attempt && !attempt.hasEnded) {
+    warnOnce(
+      `step ${attempt.step} sends request ${request} without an ID at ${currentPlace()}, so a retry of the step sends ` +
+        "it again; use cx.request in the workflow, or an ID made from attempt.idempotencyKey",
+    );
+  }
+  return randomUUID();
+}
 
 /** One request to a run, which {@link Run.sendRequest} or {@link Run.sentRequest} returns. */
 export class SentRequest<Reply = unknown> {

@@ -1,6 +1,5 @@
 // `Run`: the handle with which a client reads and changes one run.
 
-import { randomUUID } from "node:crypto";
 import { refuseInWorkflow } from "../context.ts";
 import { checkReceiver, type Handler } from "../definitions/entity.ts";
 import { checkKind, type RequestType, type Stream, type View } from "../definitions/names.ts";
@@ -17,7 +16,7 @@ import type { Connection } from "./connection.ts";
 import { ClientError } from "./errors.ts";
 import { checkString, only, reasonOf } from "./options.ts";
 import { repeatable } from "./repeats.ts";
-import { type RequestOptions, type SendOptions, SentRequest } from "./requests.ts";
+import { type RequestOptions, randomRequestId, type SendOptions, SentRequest } from "./requests.ts";
 import { type JournalRow, readJournalRow } from "./results/journal.ts";
 import { type RestartPreview, readRestartPreview } from "./results/restarts.ts";
 import {
@@ -376,7 +375,8 @@ export class Run<Out = unknown> extends Changes<Status> {
     checkKind(request, "request", "sending a request");
     const { start, request: key } = this.#fields;
     checkReceiver(request, start?.workflow);
-    return new SentRequest(this.#connection, this.id, idOf(REQUEST_ID, id ?? key ?? randomUUID()), request, {
+    const requestId = idOf(REQUEST_ID, id ?? key ?? randomRequestId(request.name));
+    return new SentRequest(this.#connection, this.id, requestId, request, {
       name: request.name,
       input: repeatable((form) => encode(`the input of request ${request.name}`, input, request.input, form)),
       to: start ? { start } : { run: { id: this.id, entity: (request as Partial<Handler>).entity } },

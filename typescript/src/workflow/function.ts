@@ -53,6 +53,7 @@ export class WorkflowFunction {
   /** The steps of `cx.run`, by their operations. */
   readonly closures = new Map<number, Closure>();
   readonly patches = new Map<string, boolean>();
+  hasReadFold = false;
   readonly lookAhead: LookAhead = new LookAhead(this);
   readonly losers: Losers = new Losers(this);
   /** The places of the operations that have failed, by their errors. */

@@ -10,6 +10,7 @@ import type { StepFailed } from "../errors.ts";
 import { unchecked } from "../guard/index.ts";
 import type * as wire from "../host/wire.ts";
 import type { Id } from "../ids.ts";
+import { warnOnce } from "../log.ts";
 import {
   type BranchOptions,
   type ChildOptions,
@@ -265,12 +266,19 @@ export class ScopedCx implements Cx {
       const { upgrade, ...rest } = options ?? {};
       refuseUnknown("cx.fold", rest);
       const text = encode("the state of a fold", state, schema);
+      if (state !== null && state !== undefined && !this.#owner.hasReadFold) {
+        warnOnce(
+          `workflow ${this.#owner.start.workflow} folds at ${at}, but has not called cx.folded, ` +
+            "so it begins again without this state; read the state with cx.folded first",
+        );
+      }
       this.#owner.end({ fold: { state: text, upgrade: upgrade || undefined } }, at);
     });
     return never();
   };
 
   readonly folded = <T>(type?: Schema<T> | { initial: T }): T => {
+    this.#owner.hasReadFold = true;
     const text = this.#owner.start.folded ?? null;
     const hasInitial = type !== undefined && !("~standard" in type);
     if (hasInitial && !("initial" in type)) throw new TypeError("cx.folded takes a schema, or { initial: … }");
