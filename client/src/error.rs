@@ -271,6 +271,9 @@ pub enum StepError {
     /// Created by the SDK alone: only a person can decide whether the step has to run.
     #[doc(hidden)]
     Unsure(String),
+    /// Created by the SDK alone: like `Retryable`, but a timeout or a broken connection is among the causes.
+    #[doc(hidden)]
+    Unanswered(String),
 }
 
 /// An output that cannot be written as JSON, or would lose information.
@@ -341,6 +344,7 @@ impl Display for StepError {
             Self::Retryable { message, .. }
             | Self::Terminal { message, .. }
             | Self::Unsure(message)
+            | Self::Unanswered(message)
             | Self::Throttled { message, .. } => message,
             Self::NotYet { .. } => "not yet",
             Self::Stopped => "the attempt was stopped",

@@ -125,8 +125,9 @@ class StepOptions(MapOptions, total=False):
         heartbeat: An attempt fails if it does not call `Attempt.heartbeat` for this long.
         queue: The queue whose workers execute the step. By default it is that of the workflow.
         movable: If the worker of its run has no room for it, another worker of the same queue may execute it.
-        at_most_once: If its worker dies, the step is not repeated. The run pauses until a person decides. After an
-            error, `retry` decides, so set that too. The retry of a dead letter takes the output of a completed one.
+        at_most_once: If its worker dies, the step is not repeated. The run pauses until a person decides, without
+            `retry` also after a timeout or a broken connection. Other errors are retried, so set `retry` too. The
+            retry of a dead letter takes the output of a completed one.
     """
 
     heartbeat: Duration

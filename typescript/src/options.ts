@@ -73,8 +73,9 @@ export interface StepOptions extends AttemptOptions {
   /** If the worker of its run has no room for it, another worker of the same queue may execute it. */
   movable?: boolean | undefined;
   /**
-   * If its worker dies, the step is not repeated. The run pauses until a person decides. After an error, `retry` decides,
-   * so set that too. The retry of a dead letter takes the output of a completed one.
+   * If its worker dies, the step is not repeated. The run pauses until a person decides, without `retry` also after
+   * a timeout or a broken connection. Other errors are retried, so set `retry` too. The retry of a dead letter takes the
+   * output of a completed one.
    */
   atMostOnce?: boolean | undefined;
 }

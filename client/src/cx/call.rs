@@ -262,8 +262,8 @@ impl<I: Data, O: Data> Call<I, O> {
     /// With [`GiveUp::Fail`](crate::GiveUp::Fail) or [`GiveUp::Compensate`](crate::GiveUp::Compensate), the step fails
     /// with the code `OUTCOME_UNKNOWN` instead.
     ///
-    /// After an error or a timeout, the [retry policy](Self::retry) decides. The default repeats the step, so the worker
-    /// logs a warning unless the policy says how often or when.
+    /// After an error or a timeout, a [retry policy](Self::retry) decides that says how often or when. Without one, the
+    /// run pauses after a timeout or a broken connection. Other errors are retried then, so the worker logs a warning.
     pub fn at_most_once(self) -> Self {
         self.change(|step| certainty::set(step, v1::Certainty::AtMostOnce))
     }
@@ -299,8 +299,12 @@ impl<O: Data> Call<(), O> {
 impl<I, O: Data> Future for Call<I, O> {
     type Output = Result<O, StepFailed>;
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        if let Some(intent::Kind::Step(step)) = &self.operation.kind {
+        let operation = &mut self.operation;
+        if let Some(intent::Kind::Step(step)) = &operation.kind {
             certainty::warn_of_default_retries(step);
+            if let Some(body) = &mut operation.step_body {
+                body.pauses_if_unanswered = certainty::has_default_retries(step);
+            }
         }
         let refusal = self.operation.poll_refusal();
         let ready = refusal.unwrap_or_else(|| self.operation.poll(cx.waker()));

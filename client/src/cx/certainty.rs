@@ -20,10 +20,15 @@ pub(super) fn set(step: &mut v1::StepIntent, certainty: Certainty) {
     step.set_certainty(certainty);
 }
 
+/// Whether the step is at most once, and has no retry policy of its own.
+pub(super) fn has_default_retries(step: &v1::StepIntent) -> bool {
+    step.certainty() == Certainty::AtMostOnce && !step.retry.is_some_and(decides_on_retries)
+}
+
 pub(super) fn warn_of_default_retries(step: &v1::StepIntent) {
-    if step.certainty() == Certainty::AtMostOnce && !step.retry.is_some_and(decides_on_retries) {
+    if has_default_retries(step) {
         notice::warning_once(&format!(
-            "step {} is at most once, but the default retry policy repeats it after an error or a timeout, even if it has had its effect; give it a retry policy with one attempt, or with more if that is safe",
+            "step {} is at most once, but the default retry policy repeats it after an error such as the status 504, even if it has had its effect; give it a retry policy with one attempt, or with more if that is safe",
             step.step
         ));
     }

@@ -16,6 +16,8 @@ pub(crate) struct StepBody {
     pub(crate) item: Option<u32>,
     /// The span in which the workflow function has awaited a closure. It is the parent of the spans of the attempts.
     pub(crate) caller: Span,
+    /// The step is at most once, and has no retry policy of its own (`worker::unanswered`).
+    pub(crate) pauses_if_unanswered: bool,
     pub(super) start: Arc<dyn Fn(StepCx) -> BoxFuture<'static, StepResult<Bytes>> + Send + Sync>,
 }
 
@@ -28,6 +30,7 @@ impl StepBody {
             step: step.into(),
             item: None,
             caller: Span::none(),
+            pauses_if_unanswered: false,
             start: Arc::new(start),
         }
     }

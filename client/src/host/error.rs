@@ -75,7 +75,7 @@ pub(crate) struct CallError {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(nullable = false))]
     details: Option<Box<Payload>>,
-    // Only guests set this field and the next three.
+    // Only guests set this field and the next four.
     #[serde(skip_serializing_if = "Option::is_none")]
     after_ms: Option<u64>,
     #[serde(skip_serializing_if = "str::is_empty")]
@@ -84,6 +84,8 @@ pub(crate) struct CallError {
     pub(crate) traceback: String,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_had_effect: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_unanswered: bool,
     #[serde(flatten, skip_deserializing)]
     request: Option<Box<RequestFields>>,
 }
@@ -140,6 +142,7 @@ impl CallError {
                 after: after.unwrap_or_default(),
                 message,
             },
+            Kind::Retry if self.is_unanswered => StepError::Unanswered(message),
             Kind::Unsure => StepError::Unsure(message),
             Kind::Stopped => StepError::Stopped,
             Kind::Unrecorded => StepError::Unrecorded(Unrecorded {

@@ -292,7 +292,7 @@ impl Attempt {
         let output = create(self.input).start(cx).await?;
         if node.faults.take_late_failure(&self.step) {
             let message = "the test lets this attempt fail after its effect";
-            return Err(StepError::retryable(message));
+            return Err(StepError::Unanswered(message.to_owned()));
         }
         if node.faults.take_crash(&self.step) {
             node.with(|state| state.kill(&self.process));

@@ -71,7 +71,8 @@ impl Assignment {
         }
     }
 
-    pub(super) fn by_node(partition: u32, execute: v1::Execute, body: StepBody) -> Self {
+    pub(super) fn by_node(partition: u32, execute: v1::Execute, mut body: StepBody) -> Self {
+        body.pauses_if_unanswered = execute.pause_if_unanswered;
         Self {
             trace_origin: TraceOrigin::of_attempt(&execute),
             read_output: read_output_of(execute.purpose()),

@@ -38,6 +38,7 @@ use super::{
     messages::{DriverSender, NodeSender, ToDriver, ToNode},
     metrics::{AttemptMetrics, outcome_name},
     saver::Saver,
+    unanswered,
 };
 use crate::{
     call::in_step_of,
@@ -249,8 +250,14 @@ impl Executor {
         let saver = Arc::clone(&cx.0.saver);
         let attempt_cx = cx.clone();
         let running = async {
+            let timeout = timeout_of(&assignment.grant);
+            let times_out_at =
+                timeout.and_then(|time| tokio::time::Instant::now().checked_add(time));
             let body = run_body(assignment, cx, stop, protocol, self.0.places.get());
-            let outcome = in_step_of(run.clone(), body).await;
+            let mut outcome = in_step_of(run.clone(), body).await;
+            if times_out_at.is_some_and(|at| at <= tokio::time::Instant::now()) {
+                outcome = unanswered::judge_after_timeout(assignment, outcome);
+            }
             self.encode_output(outcome, assignment, protocol)
         };
         #[cfg(feature = "testing")]
@@ -617,7 +624,8 @@ async fn run_body(
             ),
             None => None,
         };
-        assignment.body.start(cx).await
+        let result = assignment.body.start(cx).await;
+        result.map_err(|error| unanswered::judge_error(assignment, &attempt, error))
     };
     let body = AssertUnwindSafe(body).catch_unwind();
     let mut body = pin!(body.map(|ended| match ended {
@@ -683,6 +691,10 @@ fn outcome_of(
             message,
             after_ms: after.map_or(0, millis),
             not_yet: false,
+        }),
+        Err(StepError::Unanswered(message)) => Kind::Retryable(v1::Retryable {
+            message,
+            ..v1::Retryable::default()
         }),
         Err(error @ StepError::NotYet { after }) => Kind::Retryable(v1::Retryable {
             message: error.to_string(),

@@ -36,6 +36,7 @@ pub(crate) mod test_process;
 #[cfg(feature = "testing")]
 pub(crate) mod test_replay;
 mod thread_clock;
+mod unanswered;
 mod undecodable;
 
 use std::{pin::pin, rc::Rc, sync::Arc, time::Duration};

@@ -121,6 +121,7 @@ impl Registry {
         let create: CreateStepBody = Arc::new(move |_| original.clone());
         let mut wrapped = wrap(&body.step, &create)(Bytes::new());
         wrapped.caller = body.caller;
+        wrapped.pauses_if_unanswered = body.pauses_if_unanswered;
         wrapped
     }
 

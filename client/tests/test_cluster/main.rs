@@ -31,6 +31,7 @@ mod second_tries;
 mod streams;
 mod time;
 mod trouble;
+mod unanswered;
 
 use std::{sync::Arc, time::Duration};
 

@@ -546,6 +546,8 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
                 limit: !step.limits.is_empty(),
                 certainty: step.certainty != Certainty::AtLeastOnce,
             }),
+            pause_if_unanswered: step.certainty == Certainty::AtMostOnce
+                && !step.retry.decides_on_retries(),
             progress: step.attempts.progress.clone().unwrap_or_default(),
             saved: step.attempts.saved_value().cloned().unwrap_or_default(),
             generation: run.generation.0,

@@ -172,6 +172,7 @@ class CallError(TypedDict):
     code: NotRequired[str]
     details: NotRequired[Payload]
     has_had_effect: NotRequired[bool]
+    is_unanswered: NotRequired[bool]
     kind: ErrorKind
     limit: NotRequired[str]
     message: str

@@ -27,6 +27,7 @@ from .._values import BadValue, converter_for, decode, dumps, send
 from .attempt import Attempt
 from .django import is_django_used
 from .threads import retire_thread, threads
+from .unanswered import is_unanswered
 from .variables import inherit_variables
 
 THROTTLED_BY_DEFAULT_MS = 60_000
@@ -271,7 +272,10 @@ class Execution:
             others = [text_of(one) if isinstance(one, Fail) else describe(one) for one in leaves if one is not meant]
             return {"error": _error_for_host(meant, others, traceback)}
         kind: wire.ErrorKind = "retry" if isinstance(error, Exception) else "crashed"
-        return {"error": {"kind": kind, "message": describe(error), "traceback": traceback}}
+        failure: wire.CallError = {"kind": kind, "message": describe(error), "traceback": traceback}
+        if is_unanswered(error):
+            failure["is_unanswered"] = True
+        return {"error": failure}
 
 
 def start_in_threads(executions: list[Execution]) -> None:

@@ -96,6 +96,16 @@ impl Default for RetryPolicy {
 }
 
 impl RetryPolicy {
+    /// Whether it differs from the default in how often or when a step is repeated.
+    pub fn decides_on_retries(&self) -> bool {
+        let undecided = Self {
+            give_up: self.give_up,
+            without_jitter: self.without_jitter,
+            ..Self::default()
+        };
+        *self != undecided
+    }
+
     /// Decides whether a step is retried that has failed `failures` times. `spent` is the time in
     /// its attempts and backoffs so far.
     pub fn decide_retry(

@@ -201,6 +201,7 @@ export interface CallError {
   code?: string;
   details?: Payload;
   has_had_effect?: boolean;
+  is_unanswered?: boolean;
   kind: ErrorKind;
   limit?: string;
   message: string;

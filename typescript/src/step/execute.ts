@@ -11,6 +11,7 @@ import { describe, isError, textOf, traceOf } from "../places.ts";
 import { BadValue, decodeInput, encodeOutput } from "../values/index.ts";
 import type { Attempt } from "./attempt.ts";
 import type { RunningAttempt } from "./running-attempt.ts";
+import { isUnanswered } from "./unanswered.ts";
 
 const THROTTLED_BY_DEFAULT_MS = 60_000;
 /** A test cluster makes the attempts of a whole day at once, which are about 2,000. */
@@ -132,7 +133,8 @@ function explain(attempt: RunningAttempt, error: unknown): wire.CallError {
   const traceback = traceOf(error, { withMessages: !attempt.pipe.options.hasCodec });
   const meant = meantOutcome(error);
   if (!meant) {
-    return { kind: isAssertion(error) ? "crashed" : "retry", message: describe(error), traceback };
+    const kind = isAssertion(error) ? "crashed" : "retry";
+    return { kind, message: describe(error), traceback, is_unanswered: isUnanswered(error) || undefined };
   }
   if (meant instanceof Fail) return { kind: "fail", ...fieldsOf(meant), traceback };
   const message = textOf(meant.message);
