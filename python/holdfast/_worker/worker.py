@@ -266,8 +266,8 @@ def serve(
         )
     if _is_imported_by_multiprocessing():
         raise RuntimeError(
-            f"serve at {place_of()} is called while a child process of multiprocessing imports the program, so it would "
-            'start another worker instead of its task; call it only under `if __name__ == "__main__":`'
+            f"serve at {place_of()} is called while a child process of multiprocessing imports the program, so it "
+            'would start another worker instead of its task; call it only under `if __name__ == "__main__":`'
         )
     _show_log_by_default()
     worker = Worker(*code, queue=queue, client=client, **options)
