@@ -6,12 +6,14 @@ import os
 import signal
 import sys
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 
 import holdfast as hf
 from holdfast._host.pipe import Pipe
+from holdfast._worker.worker import SAME_SIGNAL_WITHIN_S
 from support import Node, Process, marked_line, until
 
 # Its step notes each attempt in a file, and lasts until the file `go` exists.
@@ -257,9 +259,65 @@ def test_a_second_signal_stops_the_steps_at_once(node: Node) -> None:
     worker, _ = begin_gated(node)
     worker.process.terminate()
     worker.wait_for("ends once its steps have ended (1 running)")
+    threading.Event().wait(SAME_SIGNAL_WITHIN_S)
     worker.process.terminate()
     assert worker.process.wait(30) == 0
     assert notes(node)[-1] == "end"
+
+
+def test_two_signals_in_the_same_moment_count_as_one(node: Node) -> None:
+    twice = "import signal; os.kill(os.getpid(), signal.SIGINT); os.kill(os.getpid(), signal.SIGTERM); time.sleep(1.5)"
+    worker = node.serve(node.write(GATED.replace('note("begin")', f"{twice}; attempt.check()")), BUILD="first")
+    (node.folder / "go").touch()
+    run = node.run("order", "run", True)
+    assert (worker.exit_code(), run.status()) == (0, "completed")
+
+
+def test_a_fork_ends_at_a_signal_that_comes_right_after_its_start(node: Node) -> None:
+    program = """
+        import multiprocessing
+        os.register_at_fork(after_in_child=lambda: time.sleep(0.3))  # the signal comes meanwhile
+
+        @hf.step
+        def forks() -> int | None:
+            process = multiprocessing.get_context("fork").Process(target=time.sleep, args=[5])
+            process.start()
+            process.terminate()
+            process.join()
+            return process.exitcode
+
+        @hf.workflow
+        async def order(cx: hf.Cx) -> int | None:
+            return await cx.step(forks)
+
+        hf.serve(order, forks, queue="q")
+    """
+    node.serve(node.write(program))
+    assert node.run("order", "run").result(60) == -signal.SIGTERM
+
+
+@pytest.mark.parametrize("library", ["asyncio", "uvloop"])
+@pytest.mark.parametrize("prefix", ["program", None])
+def test_a_step_uses_the_default_executor_if_the_program_has_set_one(node: Node, library: str, prefix: str | None) -> None:
+    new_loop = pytest.importorskip(library).new_event_loop
+
+    @hf.step
+    async def name_thread() -> str:
+        return (await asyncio.to_thread(threading.current_thread)).name
+
+    @hf.workflow
+    async def order(cx: hf.Cx) -> str:
+        return await cx.step(name_thread)
+
+    async def main() -> str:
+        if prefix:
+            asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(thread_name_prefix=prefix))
+        await asyncio.to_thread(int)  # otherwise the loop creates its own one now
+        async with hf.Worker(order, name_thread, queue="q", client=node.client):
+            return await asyncio.to_thread(lambda: node.client.start(order, "run").result(60))
+
+    with asyncio.Runner(loop_factory=new_loop) as runner:
+        assert runner.run(main()).startswith(prefix or "holdfast")
 
 
 def test_no_step_runs_twice_in_a_hundred_shutdowns(node: Node) -> None:

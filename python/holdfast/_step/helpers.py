@@ -1,6 +1,7 @@
 """`Helpers`: the threads and processes that work for an async attempt. Cancelling its task stops none of them."""
 
 import asyncio
+import gc
 import os
 import sys
 import threading
@@ -139,9 +140,22 @@ async def _run_in_anyio(original: Any, func: Callable[..., Any], *args: Any, **o
 
 
 def _chosen_by_program(loop: asyncio.AbstractEventLoop) -> Executor | None:
-    """asyncio has no public way to read what `set_default_executor` has set."""
-    executor = getattr(loop, "_default_executor", None)
-    return None if getattr(executor, "_thread_name_prefix", "") == "asyncio" else executor
+    """No event loop has a public way to read what `set_default_executor` has set."""
+    if isinstance(loop, asyncio.BaseEventLoop):
+        executor = getattr(loop, "_default_executor", None)
+    else:  # uvloop keeps it in a field of C, and its older versions give their own executor no name
+        executors = (field for field in gc.get_referents(loop) if isinstance(field, Executor))
+        executor = next((one for one in executors if not _has_no_options(one)), None)
+    return None if getattr(executor, "_thread_name_prefix", "") in ("asyncio", "uvloop") else executor
+
+
+def _has_no_options(executor: Executor) -> bool:
+    return (
+        type(executor) is ThreadPoolExecutor
+        and executor._thread_name_prefix.startswith("ThreadPoolExecutor-")  # type: ignore[union-attr]
+        and executor._max_workers == ThreadPoolExecutor()._max_workers
+        and getattr(executor, "_initializer", None) is None
+    )
 
 
 async def _start_process(original: Any, *args: Any, **options: Any) -> Any:

@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+import math
 import os
 import signal
 import sys
@@ -10,6 +11,7 @@ import traceback
 from collections.abc import Iterator
 from concurrent.futures import Future
 from contextlib import contextmanager, suppress
+from time import CLOCK_MONOTONIC, clock_gettime
 from typing import Any, Self, Unpack
 
 from .._client.async_client import AsyncClient
@@ -27,6 +29,8 @@ from .registry import Code, Registry, WorkerOptions
 REGISTERED_WITHIN_S = 5
 RESTART_AFTER_S = 0.5
 SIGNALS_CHECKED_EVERY_S = 1
+SAME_SIGNAL_WITHIN_S = 0.2
+STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM)
 
 
 class Worker:
@@ -304,15 +308,34 @@ def _show_log_by_default() -> None:
 @contextmanager
 def _stopping_at_signals(worker: Worker) -> Iterator[None]:
     earlier_handlers: dict[int, Any] = {}
+    masks: dict[int, set[Any]] = {}
+    last_signal_s = -math.inf
+
+    def stop(*_: object) -> None:
+        # Under `watchfiles` or `timeout`, one Ctrl-C comes both from the terminal and from that program.
+        nonlocal last_signal_s
+        if (now_s := clock_gettime(CLOCK_MONOTONIC)) - last_signal_s >= SAME_SIGNAL_WITHIN_S:
+            last_signal_s = now_s
+            threading.Thread(target=worker.stop).start()
 
     def restore() -> None:
         while earlier_handlers:
             signal.signal(*earlier_handlers.popitem())
 
+    def delay_signals() -> None:
+        """A new process would lose the signals that arrive while it has the handler of this one."""
+        if earlier_handlers:
+            masks[threading.get_ident()] = signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
+
+    def allow_signals() -> None:
+        if (mask := masks.pop(threading.get_ident(), None)) is not None:
+            signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+
     if threading.current_thread() is threading.main_thread():
-        for number in (signal.SIGINT, signal.SIGTERM):
-            earlier_handlers[number] = signal.signal(number, lambda *_: threading.Thread(target=worker.stop).start())
+        for number in STOP_SIGNALS:
+            earlier_handlers[number] = signal.signal(number, stop)
     os.register_at_fork(after_in_child=restore)
+    os.register_at_fork(before=delay_signals, after_in_parent=allow_signals, after_in_child=allow_signals)
     try:
         yield
     finally:
