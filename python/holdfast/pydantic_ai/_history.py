@@ -2,7 +2,7 @@
 
 import asyncio
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any, Generic, Self
 
@@ -17,7 +17,7 @@ from .._workflow import guard
 from .._workflow.cx import Cx
 from ._escaping import escape, unescape
 from ._scope import durable
-from ._shortening import newer_half, shortened
+from ._shortening import Message, halves, shortened, without_contents
 from ._turn import Turn
 
 # The state of an entity has at most 2 MiB, and needs room for other fields.
@@ -76,8 +76,8 @@ class History:
         It returns a failure instead of raising it, because an entity discards its state if a handler raises. After a
         failure or a lost race, the turn stays if it has called a tool, so that the model knows what has happened.
 
-        If the provider refuses the messages, it asks again without the older half of them, until none is left. They
-        are forgotten only if that helps.
+        If the provider refuses the messages, it asks again without the results of tools and without files, and then
+        without the older half of the messages, until none is left. They are forgotten only if that helps.
 
         Args:
             cx: The `Cx` of the handler or the workflow function.
@@ -89,7 +89,7 @@ class History:
         if not 0 <= bytes_max <= _BYTES_MAX:
             raise ValueError(f"bytes_max is {bytes_max}, but a state only has room for 0 to {_BYTES_MAX}")
         capabilities = options.pop("capabilities", None) or ()
-        earlier = self
+        earlier, shorter_ones = self, _shorter_versions(cx, self._plain)
         while True:
             turn = Turn()
             try:
@@ -105,11 +105,11 @@ class History:
                         self._keep(turn.closed(messages), bytes_max)
                 if not isinstance(error, Fail):
                     raise
-                may_help = earlier._plain and not turn.called_tools and _REFUSED_CONTENT.fullmatch(error.code)
-                if not (may_help and cx.patched("holdfast.shorter-history")):
+                may_help = not turn.called_tools and _REFUSED_CONTENT.fullmatch(error.code)
+                if not may_help or (shorter := next(shorter_ones, None)) is None:
                     return Answer(failure=error.code, message=error.message)
                 warn_once("chat %s asks again with a shorter history after %s", cx.run_id, error.code)
-                earlier = self.from_json(newer_half(earlier._plain))
+                earlier = self.from_json(shorter)
             else:
                 self._keep(result.all_messages(), bytes_max)
                 return Answer(result.output)
@@ -133,6 +133,17 @@ class History:
         history = cls()
         history._plain = plain
         return history
+
+
+def _shorter_versions(cx: Cx, messages: list[Message]) -> Iterator[list[Message]]:
+    """The versions that keep all tool calls come first, so that the model still knows what it has done."""
+    if not (messages and cx.patched("holdfast.shorter-history")):
+        return
+    with guard.unwatched():
+        with_calls = without_contents(messages)
+    if with_calls and cx.patched("holdfast.history-without-contents"):
+        yield from with_calls
+    yield from halves(messages)
 
 
 def _verify_question(question: str | Sequence[UserContent]) -> None:

@@ -13,7 +13,7 @@ from pydantic_ai.messages import repair_messages
 from .._errors import Fail
 
 _UNKNOWN = "The tool call was interrupted. It may have had its effect."
-_NO_ANSWER = "(I was interrupted, and could not finish this answer.)"
+NO_ANSWER = "(I was interrupted, and could not finish this answer.)"
 
 _is_in_tool = ContextVar("holdfast_agent_is_in_tool", default=False)
 
@@ -59,7 +59,7 @@ class Turn(AbstractCapability[Any]):
         if isinstance(last, ModelResponse):
             return [*earlier, last]
         results = replace(last, parts=[self._with_note(part) for part in last.parts])
-        return [*earlier, results, ModelResponse([TextPart(_NO_ANSWER)])]
+        return [*earlier, results, ModelResponse([TextPart(NO_ANSWER)])]
 
     def _with_note(self, part: Any) -> Any:
         if type(part) is ToolReturnPart and part.outcome == "interrupted":

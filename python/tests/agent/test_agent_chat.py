@@ -186,6 +186,37 @@ def test_a_history_that_the_provider_refuses_is_shortened_but_not_for_a_refused_
     assert len(chat.messages()) == 6
 
 
+def test_a_tool_result_that_the_provider_refuses_costs_no_other_message(holdfast: Cluster) -> None:
+    def respond(messages: list[Any], _: object) -> ModelResponse:
+        if "forbidden" in str(messages):
+            raise ModelHTTPError(400, "strict")
+        last = messages[-1].parts[-1]
+        return ModelResponse(call(last.content) if last.content in ("refund", "read") else [TextPart("done")])
+
+    chat = chat_of(holdfast, agent_of(FunctionModel(respond), refund, Tool(lambda: "forbidden", name="read")))
+    assert [chat.ask(question).output for question in ("refund", "read", "well?")] == ["done", None, "done"]
+    assert results_in(chat) == ["refunded", "(The tool was executed. Its result was removed from this conversation.)"]
+
+
+def test_a_file_that_the_provider_no_longer_accepts_costs_no_tool_call(holdfast: Cluster) -> None:
+    def respond(messages: list[Any], _: object) -> ModelResponse:
+        if "well?" in str(messages) and "expires.png" in str(messages):
+            raise ModelHTTPError(400, "strict")
+        return ModelResponse(call("refund") if len(messages) == 1 else [TextPart("done")])
+
+    agent = agent_of(FunctionModel(respond), refund)
+
+    @hf.workflow
+    async def chat(cx: hf.Cx) -> list[str]:
+        history = History()
+        await history.ask(cx, agent, ["refund this", ImageUrl("https://example.com/expires.png")])
+        await history.ask(cx, agent, "well?")
+        return [str(getattr(part, "content", "(call)")) for message in history.messages() for part in message.parts]
+
+    kept = " ".join(output_of(holdfast, chat))
+    assert re.search(r"refund this.*A file was removed.*\(call\).*was executed.*well\?", kept)
+
+
 @pytest.mark.parametrize("image", [ImageUrl("no address"), BinaryContent(b"\xff", media_type="image/"), "\ud800"])
 def test_a_broken_file_in_a_question_holds_no_chat(holdfast: Cluster, image: Any) -> None:
     agent = agent_of(Scripted("seen", "again"))

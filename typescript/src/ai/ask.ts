@@ -3,7 +3,7 @@
 import { type FinishReason, generateText, type ModelMessage, type Output, type ToolSet, type UserContent } from "ai";
 import { Cancelled, type Cx, Fail, log } from "../index.ts";
 import { durable, type Settings } from "./durable.ts";
-import { addTurn, type History, messagesOf, newerHalf } from "./history.ts";
+import { addTurn, type History, halves, messagesOf, withoutContents } from "./history.ts";
 import type { Agent } from "./options.ts";
 import { calledTools, closeTurn } from "./turn.ts";
 
@@ -39,8 +39,8 @@ export type AskOptions<Tools extends ToolSet = ToolSet, T = unknown> = Omit<
  * It returns a failure instead of throwing it, because a handler that throws loses its new state. So the history keeps
  * the tool calls that were finished before the failure. A failed turn without any leaves the history as it was.
  *
- * If the provider refuses the messages, it asks again without the older half of them, until none is left. They are
- * forgotten only if that helps.
+ * If the provider refuses the messages, it asks again without the results of tools and without files, and then without
+ * the older half of the messages, until none is left. They are forgotten only if that helps.
  *
  * @param history Is changed in place.
  * @param options `question` is a text, or a list of texts and files. Beyond `bytesMax`, 512 KiB by default, the
@@ -78,6 +78,7 @@ export async function ask(cx: Cx, agent: Agent, history: History, options: AskOp
     return (others.onStepEnd ?? others.onStepFinish)?.(step);
   };
   let earlier = history;
+  const shorterOnes = shorterVersions(cx, history);
   function keepTurn(): void {
     if (earlier !== history) history.splice(0, history.length, ...earlier);
     addTurn(history, [asked, ...closeTurn(responses)], bytesMax);
@@ -92,8 +93,8 @@ export async function ask(cx: Cx, agent: Agent, history: History, options: AskOp
   }
   function shortenAfter(error: unknown): boolean {
     if (!(error instanceof Fail && REFUSED_CONTENT.test(error.code)) || responses.length > 0) return false;
-    const shorter = newerHalf(earlier);
-    if (!shorter || !cx.patched("holdfast.shorter-history")) return false;
+    const shorter = shorterOnes.next().value;
+    if (!shorter) return false;
     log.warn(`chat ${cx.runId} asks again with a shorter history after ${error.code}`);
     earlier = shorter;
     return true;
@@ -117,6 +118,15 @@ export async function ask(cx: Cx, agent: Agent, history: History, options: AskOp
       throw error;
     }
   }
+}
+
+/** The versions that keep all tool calls come first, so that the model still knows what it has done. */
+function* shorterVersions(cx: Cx, history: History): Generator<History, undefined> {
+  const older = [...halves(history)];
+  if (older.length === 0 || !cx.patched("holdfast.shorter-history")) return;
+  const withCalls = withoutContents(history);
+  if (withCalls.length > 0 && cx.patched("holdfast.history-without-contents")) yield* withCalls;
+  yield* older;
 }
 
 /** With version 6 of `ai`, an import of `isStepCount` would fail before {@link durable} can name the cause. */

@@ -1,8 +1,9 @@
 // `History`: the messages of a chat as JSON, within a limit of bytes.
 
+import { isDeepStrictEqual } from "node:util";
 import type { ModelMessage } from "ai";
 import { pack, unpack } from "./pack.ts";
-import { mapParts, type Part } from "./turn.ts";
+import { mapParts, NO_ANSWER, NOT_EXECUTED, type Part } from "./turn.ts";
 
 /**
  * The messages of a chat as plain JSON. {@link historyOf} creates one, and {@link ask} adds to it.
@@ -12,6 +13,9 @@ import { mapParts, type Part } from "./turn.ts";
 export type History = { role: string; content: unknown }[];
 
 const TOO_LARGE = "[This was too large to keep in the history.]";
+const FILE_REMOVED = "[A file was removed from this conversation.]";
+const RESULT_REMOVED = "[The tool was executed. Its result was removed from this conversation.]";
+const ERROR_REMOVED = "[The tool call has failed. Its error was removed from this conversation.]";
 /** To replace a smaller part would save nothing. */
 const REPLACED_BYTES_MIN = 256;
 
@@ -40,8 +44,36 @@ export function addTurn(history: History, turn: ModelMessage[], bytesMax: number
   history.splice(0, cut, ...history.slice(0, cut).filter(({ role }) => role === "system"));
 }
 
+/** Returns versions with all tool calls: without the results that have no answer, and without any results or files. */
+export function withoutContents(history: History): History[] {
+  const isUnanswered = JSON.stringify(history.at(-1)?.content ?? "").includes(NO_ANSWER);
+  const lastCall = history.slice(0, -1).findLastIndex(({ role }) => role === "assistant");
+  const versions = [isUnanswered ? lastCall + 1 : history.length, 0].map((first) =>
+    historyOf(messagesOf(history).map((message, position) => (position < first ? message : withoutContent(message)))),
+  );
+  return versions.filter((version, nth) => !isDeepStrictEqual(version, versions[nth - 1] ?? history));
+}
+
+function withoutContent(message: ModelMessage): ModelMessage {
+  if (typeof message.content === "string" || message.role === "assistant") return message;
+  const content = message.content.map((part): Part => {
+    if (part.type === "file" || part.type === "image") return { type: "text", text: FILE_REMOVED };
+    if (part.type !== "tool-result") return part;
+    const { output } = part;
+    if (output.type === "execution-denied" || output.value === NOT_EXECUTED) return part;
+    if (output.type.startsWith("error")) return { ...part, output: { type: "error-text", value: ERROR_REMOVED } };
+    return { ...part, output: { type: "text", value: RESULT_REMOVED } };
+  });
+  return { ...message, content } as ModelMessage;
+}
+
+/** Yields the newer half again and again, until only system messages are left. */
+export function* halves(history: History): Generator<History> {
+  for (let half = newerHalf(history); half; half = newerHalf(half)) yield half;
+}
+
 /** Returns the system messages and the newer half of the turns, or `undefined` if there is no turn. */
-export function newerHalf(history: History): History | undefined {
+function newerHalf(history: History): History | undefined {
   const turns = [...history.keys()].filter((position) => history[position]?.role === "user");
   const cut = turns[Math.ceil(turns.length / 2)] ?? history.length;
   const kept = history.filter(({ role }, position) => role === "system" || position >= cut);

@@ -4,8 +4,8 @@ import type { ModelMessage, ToolCallPart, ToolResultPart } from "ai";
 
 export type Part = Exclude<ModelMessage["content"], string>[number];
 
-const NOT_EXECUTED = "The tool was not executed.";
-const NO_ANSWER = "[This turn has ended without an answer.]";
+export const NOT_EXECUTED = "The tool was not executed.";
+export const NO_ANSWER = "[This turn has ended without an answer.]";
 
 /** Returns the messages that follow a question, with a result for each tool call and with an answer at the end. */
 export function closeTurn(responses: ModelMessage[]): ModelMessage[] {

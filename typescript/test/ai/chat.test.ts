@@ -204,6 +204,36 @@ test("a history that the provider refuses is shortened, but not for a refused qu
   assert.equal((await chat.messages()).length, 6);
 });
 
+test("a tool result that the provider refuses costs no other message", async (t) => {
+  captureWarnings(t);
+  const model = new MockLanguageModelV4({
+    async doGenerate({ prompt }) {
+      if (JSON.stringify(prompt).includes("forbidden")) throw httpError(400);
+      const wanted = /"Call (\w+)/.exec(JSON.stringify(prompt.at(-1)))?.[1];
+      return wanted ? call(wanted) : say("done");
+    },
+  });
+  const chat = await open(t, { model, tools: { refund, read: toolOf(() => "forbidden") } });
+  await chat.ask("Call refund");
+  assert.equal((await chat.ask("Call read")).failure, "MODEL_REFUSED_400");
+  assert.equal((await chat.ask("Well?")).output, "done");
+  assert.match(lastPromptOf(model), /the money is back.*Call read.*Its result was removed.*Well\?/);
+});
+
+test("a file that the provider no longer accepts costs no tool call", async (t) => {
+  captureWarnings(t);
+  const model = generating(call("refund"), say("done"), httpError(400), say("done"));
+  const chat = workflow("photos", async (cx) => {
+    const [agent, history] = [{ name: "agent", model, tools: { refund } }, historyOf()];
+    await ask(cx, agent, history, { question: [{ type: "file", mediaType: "image/png", data: "AAAA" }] });
+    await ask(cx, agent, history, { question: "Well?" });
+  });
+  const holdfast = await testCluster(t);
+  await holdfast.serve({ workflows: [chat] });
+  await holdfast.execute(chat, "chat");
+  assert.match(lastPromptOf(model), /A file was removed.*refund.*was executed.*Well\?/);
+});
+
 for (const image of ["%%% no Base64", "data:image/png", "data:image/png;base64,%%%"]) {
   test(`the broken image ${image} fails its question, and holds no chat`, async (t) => {
     const agent = { name: "agent", model: generating(httpError(400)) };
