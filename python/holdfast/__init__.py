@@ -12,7 +12,7 @@ from ._client.requests import SentRequest
 from ._context import is_replaying
 from ._database.once import once
 from ._database.prune import prune_steps
-from ._database.table import STEPS_TABLE_SQL
+from ._database.table import STEPS_TABLE_SQL, steps_table
 from ._definitions.entities import EntityOptions, Handler, entity, handler
 from ._definitions.steps import Step, step
 from ._definitions.workflows import Workflow, workflow
@@ -226,5 +226,6 @@ __all__ = [
     "prune_steps",
     "serve",
     "step",
+    "steps_table",
     "workflow",
 ]

@@ -8,7 +8,8 @@
  */
 
 export * from "./client/index.ts";
-export { type Database, fromDrizzle, fromKysely } from "./database/libraries.ts";
+export { fromDrizzle, stepsColumns } from "./database/drizzle.ts";
+export { type Database, fromKysely } from "./database/libraries.ts";
 export { once } from "./database/once.ts";
 export { pruneSteps } from "./database/prune.ts";
 export { STEPS_TABLE_SQL } from "./database/table.ts";

@@ -11,6 +11,9 @@ class Table(DeclarativeBase):
     pass
 
 
+hf.steps_table(Table.metadata)
+
+
 class Stock(Table):
     __tablename__ = "stock"
     sku: Mapped[str] = mapped_column(primary_key=True)

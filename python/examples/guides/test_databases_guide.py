@@ -17,7 +17,6 @@ def database(tmp_path: Path) -> Iterator[None]:
     guide.sessions.configure(bind=engine)
     guide.Table.metadata.create_all(engine)
     with guide.sessions.begin() as session:
-        session.execute(text(hf.STEPS_TABLE_SQL))
         session.add_all([guide.Stock(sku="tea", count=5), guide.Stock(sku="milk", count=0)])
     yield
     engine.dispose()

@@ -13,10 +13,12 @@ from weakref import WeakSet
 from .._errors import Unsure
 from .._step.attempt import Attempt
 from .._values import BadValue, Converter, decode, send
-from .libraries import OWN_COMMIT, Transaction
-from .table import CLAIM, FINISH
+from .loops import warn_of_loop
+from .table import CLAIM, FINISH, UNCLAIM
+from .transaction import OWN_COMMIT, Transaction
 
-# The first attempt saves this before it writes. So an undo knows that a missing row means no effect.
+# The first attempt saves this before it writes. So an undo knows what a missing row means.
+# `common/src/once.rs` has the same value.
 MARK = "holdfast.once"
 _OUTPUT_BYTES_MAX = 32 << 20
 _STATES = ("done", "undone", "doubted")
@@ -28,6 +30,10 @@ _claimed = WeakSet[Attempt]()
 class Options(NamedTuple):
     from_start: bool
     idle_ms: int
+
+
+class _OutputFound(BaseException):
+    """Ends the code of an undo, which is called again with the output of its step."""
 
 
 class Claim:
@@ -42,15 +48,17 @@ class Claim:
         self._claim = f"begun {secrets.token_hex(8)}"
         self._state = self._claim
         self._output: str | None = None
+        self._table = "holdfast_steps"
         given = json.loads(attempt._input)
         self._key: str = given["key"] if attempt._is_undo else attempt.idempotency_key
         input = given["input"] if attempt._is_undo else given
         self._digest = hashlib.sha256(json.dumps(input, sort_keys=True).encode()).hexdigest()
+        warn_of_loop(attempt, self._digest)
 
     def take(self, transaction: Transaction) -> bool:
         """Inserts or locks the row, which orders this attempt among all others. Returns whether the code has to run."""
         attempt = self._attempt
-        [(step, digest, self._state, self._output, gone_ms, _)] = transaction.query(
+        [(step, digest, self._state, self._output, gone_ms, table, _)] = transaction.query(
             CLAIM[transaction.dialect],
             key=self._key,
             run_id=attempt.run_id,
@@ -59,6 +67,14 @@ class Claim:
             claim=self._claim,
             idle_ms=str(self._options.idle_ms),
         )
+        if transaction.is_autocommit(self._claim):
+            transaction.query(UNCLAIM, key=self._key, claim=self._claim)
+            raise Unsure(
+                "nothing is written, because its connection is in autocommit mode, where nothing rolls back; "
+                "give `once` a sessionmaker whose engine has another isolation_level than AUTOCOMMIT"
+            )
+        if not {":", "%"} & set(table):  # libraries would take them for parameters
+            self._table = table
         if gone_ms is not None:
             raise self._conflict("is from a run that was gone, so the ID is used again, or a backup was restored")
         if self._state not in (*_STATES, self._claim):
@@ -72,15 +88,30 @@ class Claim:
     def _needs_undo(self, transaction: Transaction) -> bool:
         if self._state == "undone":
             return False
-        if self._state == "done" or self._attempt._ask({"output_of_step": {}}) is not None:
+        attempt = self._attempt
+        has_output = attempt._output_of_step() is not None
+        if self._state == "done":
+            if not has_output and self._output and self._output != "null":
+                _claimed.remove(attempt)
+                attempt._give_output_of_step(self._output)
+                raise _OutputFound
             return True
-        has_used_once = self._options.from_start or self._attempt._ask({"saved_by_step": {}}) == json.dumps(MARK)
-        self._set_state(transaction, "undone" if has_used_once else "doubted")
-        return False
+        has_mark = attempt._ask({"saved_by_step": {}}) == json.dumps(MARK)
+        if not has_output:
+            self._set_state(transaction, "undone" if has_mark or self._options.from_start else "doubted")
+            return False
+        # Neither `cx.add_undo` nor a mock writes a row.
+        has_run_code = attempt._fields.get("undoes_step") and not attempt._pipe.is_test
+        if has_mark or (self._options.from_start and has_run_code):
+            raise Unsure(
+                "its step has completed with `once`, but has no row in holdfast_steps, so the database may have lost "
+                "that commit, as in a failover; undo its effect by hand if it is there, and record that with "
+                "`holdfast step complete`"
+            )
+        return True
 
     def finish(self, transaction: Transaction, output: object) -> None:
-        if transaction.session is not None:
-            transaction.session.flush()  # the output may have a row that gets its ID now
+        transaction.flush()  # the output may have a row that gets its ID now
         self._output = self._encode(output)
         self._set_state(transaction, "undone" if self._attempt._is_undo else "done")
 
@@ -107,7 +138,8 @@ class Claim:
 
     def _set_state(self, transaction: Transaction, state: str) -> None:
         row = {"key": self._key, "found": self._state, "claim": self._claim}
-        if not transaction.query(FINISH[transaction.dialect], state=state, output=self._output, **row):
+        finish = FINISH[transaction.dialect].format(table=self._table)
+        if not transaction.query(finish, state=state, output=self._output, **row):
             raise Unsure(f"its transaction has ended early, so a part of its work may be written; {OWN_COMMIT}")
         self._state = state
 

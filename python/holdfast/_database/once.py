@@ -12,7 +12,9 @@ from .._time import Duration, ms
 from .._values import Converter, converter_for
 from .._values.hints import signature_of
 from .claim import MARK, Claim, Options
-from .libraries import Database, begin, begin_async
+from .in_sqlalchemy import SessionTransaction
+from .libraries import Database, transaction_in
+from .transaction import NeedsIsolation
 
 P = ParamSpec("P")
 
@@ -38,7 +40,7 @@ def once(database: Callable[[], Any] | str, *, from_start: bool = False, idle_ti
         database: A `sessionmaker` or an `async_sessionmaker` of SQLAlchemy, whose session the function gets as its
             first argument. For Django, the alias of a database, such as "default".
         from_start: Set it for a step and its undo if no open run has attempted the step without `once`. That saves a
-            commit in the cluster, and the undo is never in doubt.
+            commit in the cluster, and the undo knows what a missing row means.
         idle_timeout: PostgreSQL ends the transaction after this time without a statement, so that a frozen worker
             loses its locks.
 
@@ -88,27 +90,49 @@ class _Once:
 
     def _run(self, call: Callable[[Any], Any]) -> Any:
         if (attempt := current_attempt.get()) is None:
-            with begin(self._database) as transaction:
+            with (transaction := transaction_in(self._database)).begin():
                 return call(transaction.session)
         claim = Claim(attempt, self._output_type, self._options)
         if claim.needs_mark:
             attempt.save(MARK)
-        with begin(self._database) as transaction, transaction.refusing_commits():
-            if claim.take(transaction):
-                claim.finish(transaction, call(transaction.session))
+        try:
+            self._commit(claim, call, None)
+        except NeedsIsolation as asked:
+            self._commit(claim, call, asked.level)
         return claim.result()
 
+    def _commit(self, claim: Claim, call: Callable[[Any], Any], isolation_level: str | None) -> None:
+        transaction = transaction_in(self._database)
+        with transaction.of_step(self._function), transaction.begin():
+            transaction.guard(isolation_level)
+            if claim.take(transaction):
+                claim.finish(transaction, call(transaction.session))
+            transaction.commit()
+
     async def _run_async(self, call: Callable[[Any], Any]) -> Any:
-        assert callable(self._database)
         if (attempt := current_attempt.get()) is None:
-            async with begin_async(self._database) as (session, _):
-                return await call(session)
+            async with (transaction := self._async_transaction()).begin_async():
+                return await call(transaction.session)
         claim = Claim(attempt, self._output_type, self._options)
         if claim.needs_mark:
             await attempt.save_async(MARK)
-        async with begin_async(self._database) as (session, transaction):
-            with transaction.refusing_commits():
+        try:
+            await self._commit_async(claim, call, None)
+        except NeedsIsolation as asked:
+            await self._commit_async(claim, call, asked.level)
+        return claim.result()
+
+    async def _commit_async(self, claim: Claim, call: Callable[[Any], Any], isolation_level: str | None) -> None:
+        transaction = self._async_transaction()
+        session = transaction.session
+        with transaction.of_step(self._function):
+            async with transaction.begin_async():
+                await session.run_sync(lambda _: transaction.guard(isolation_level))
                 if await session.run_sync(lambda _: claim.take(transaction)):
                     output = await call(session)
                     await session.run_sync(lambda _: claim.finish(transaction, output))
-        return claim.result()
+                await session.run_sync(lambda _: transaction.commit())
+
+    def _async_transaction(self) -> SessionTransaction:
+        assert callable(self._database)
+        return SessionTransaction(self._database, is_async=True)

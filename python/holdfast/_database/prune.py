@@ -7,7 +7,7 @@ from typing import Any
 from .._client.client import Client
 from .._errors import ClientError, ErrorKind
 from .._time import Duration, ms
-from .libraries import begin
+from .libraries import transaction_in
 from .table import DELETE, MARK_GONE, NEXT_ROWS
 
 
@@ -26,20 +26,21 @@ def prune_steps(database: Callable[[], Any] | str, client: Client, *, backups_ke
     """
     deleted, last_key = 0, ""
     while True:
-        with begin(database) as transaction:
+        with (transaction := transaction_in(database)).begin():
             rows = transaction.query(NEXT_ROWS, key=last_key)
         if not rows:
             return deleted
         last_key = rows[-1][0]
         gone = {run_id for run_id in {run_id for _, run_id, _ in rows} if _is_gone(client, run_id)}
         now_ms = time.time_ns() // 1_000_000
-        with begin(database) as transaction:
+        with (transaction := transaction_in(database)).begin():
             for key, run_id, gone_ms in rows:
                 is_gone, was_gone = run_id in gone, gone_ms is not None
                 if is_gone != was_gone:  # the time of a run that has come back begins again
                     transaction.query(MARK_GONE, key=key, now_ms=now_ms)
                 elif is_gone and now_ms - gone_ms >= ms(backups_kept):
                     deleted += len(transaction.query(DELETE, key=key))
+            transaction.commit()
 
 
 def _is_gone(client: Client, run_id: str) -> bool:

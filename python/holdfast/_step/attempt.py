@@ -38,6 +38,9 @@ class Attempt:
             the `grace` of the worker. To continue on another worker, save the progress and raise `Stopped`.
     """
 
+    _found_output: str | None = None
+    _has_new_input = False
+
     def __init__(self, pipe: Pipe, call: int, fields: wire.HostCallStep) -> None:
         self.fence = int(fields["fence"])
         self.number: int = fields["number"]
@@ -49,6 +52,7 @@ class Attempt:
         self._key: str = fields["key"]
         self._has_read_key = False
         self._input: str = fields["input"]
+        self._fields = fields
         self._is_undo = fields.get("role") == "undo"
         self._has_saved = False
         self._pipe = pipe
@@ -220,7 +224,8 @@ class Attempt:
         Raises:
             BadValue: The output is of another type.
         """
-        return self._read({"output_of_step": {}}, kind)
+        text = self._output_of_step()
+        return None if text is None else decode(text, converter_for(kind))
 
     def emit(self, stream: Stream[T], piece: T) -> None:
         """Adds a piece to a stream, which `Run.read` reads. It returns at once, unless 1 MiB is unsent.
@@ -288,6 +293,16 @@ class Attempt:
                 if self._is_stopped or not self._may_emit:
                     self._used_emitter.stop()
             return self._used_emitter
+
+    def _output_of_step(self) -> str | None:
+        return self._found_output or self._ask({"output_of_step": {}})
+
+    def _give_output_of_step(self, output: str) -> None:
+        """Has an undo called again, with an output that the cluster has never learned."""
+        before, _, after = self._input.rpartition('"output":null')  # parsing could change the numbers of the input
+        self._input = f'{before}"output":{output}{after}'
+        self._found_output = output
+        self._has_new_input = True
 
     def _note_return(self) -> Helpers | None:
         """Returns the helpers that the caller has to close. Those that are created later are closed already."""

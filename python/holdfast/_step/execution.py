@@ -114,9 +114,10 @@ class Execution:
                 if error is not None:
                     raise error
         except BaseException as error:
-            self._log_if_unexpected(error)
-            raise
-        return output
+            if not self.attempt._has_new_input:
+                self._log_if_unexpected(error)
+                raise
+        return self._execute() if self._takes_new_input() else output
 
     def _end_in_thread(self, output: object, error: BaseException | None) -> None:
         if is_django_used():  # the step itself may have imported it
@@ -137,10 +138,20 @@ class Execution:
 
     async def _execute_async(self) -> Any:
         try:
-            return await self._await(self._call_function())
+            output = await self._await(self._call_function())
         except BaseException as error:
-            self._log_if_unexpected(error)
-            raise
+            if not self.attempt._has_new_input:
+                self._log_if_unexpected(error)
+                raise
+        return await self._execute_async() if self._takes_new_input() else output
+
+    def _takes_new_input(self) -> bool:
+        """`once` may have found the output that an undo lacks. What the first call has raised does not count then."""
+        if not self.attempt._has_new_input:
+            return False
+        self.attempt._has_new_input = False
+        self.attempt.inputs = self._read_inputs(self.attempt._input)
+        return True
 
     async def _settle(self, coroutine: Coroutine[Any, Any, Any]) -> tuple[Any, BaseException | None]:
         """An exception that leaves a task may end its loop, as `SystemExit` does."""

@@ -4,7 +4,10 @@ import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { test } from "node:test";
-import { STEPS_TABLE_SQL } from "holdfast";
+import { sql } from "drizzle-orm";
+import { drizzle as mysql } from "drizzle-orm/mysql-proxy";
+import { getTableConfig } from "drizzle-orm/sqlite-core";
+import { fromDrizzle, STEPS_TABLE_SQL } from "holdfast";
 import { testCluster } from "holdfast/testing";
 
 test("orders of the outbox count once although their worker dies, and a failed one not at all", async (t) => {
@@ -25,4 +28,18 @@ test("orders of the outbox count once although their worker dies, and a failed o
   const failing = await holdfast.start(guide.order, "order-2", ["tea", "milk"]);
   await assert.rejects(failing.result(), { code: "SOLD_OUT" });
   assert.deepEqual(await guide.db.select().from(guide.stock), [{ sku: "tea", count: 4 }]);
+
+  const defined = getTableConfig(guide.holdfastSteps).columns.map((column) => ({
+    name: column.name,
+    type: column.getSQLType().replace("integer", "bigint"),
+    notnull: Number(column.notNull),
+    pk: Number(column.primary),
+  }));
+  const created = sql`SELECT name, lower(type) AS type, "notnull", pk FROM pragma_table_info('holdfast_steps')`;
+  assert.deepEqual(await guide.db.all(created), defined, "drizzle-kit would change the table");
+});
+
+test("a database of MySQL is refused", () => {
+  const db = mysql(async () => ({ rows: [] }));
+  assert.throws(() => fromDrizzle(db, sql), /this database is MySql/);
 });

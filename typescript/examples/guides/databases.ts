@@ -3,11 +3,14 @@
 import { eq, sql } from "drizzle-orm";
 import { drizzle } from "drizzle-orm/libsql";
 import { integer, sqliteTable, text } from "drizzle-orm/sqlite-core";
-import { type Client, Fail, fromDrizzle, once, step, undo, workflow } from "holdfast";
+import { type Client, Fail, fromDrizzle, once, step, stepsColumns, undo, workflow } from "holdfast";
 
 export const stock = sqliteTable("stock", { sku: text().primaryKey(), count: integer().notNull() });
 export const outbox = sqliteTable("outbox", { id: text().primaryKey(), sku: text().notNull() });
-export const db = drizzle(process.env.DATABASE_URL ?? "file:shop.db");
+export const holdfastSteps = sqliteTable("holdfast_steps", stepsColumns); // or pgTable
+
+const url = process.env.DATABASE_URL ?? "file:shop.db";
+export const db = drizzle({ connection: { url, concurrency: 1, timeout: 5000 } });
 
 const database = fromDrizzle(db, sql);
 

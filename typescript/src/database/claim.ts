@@ -8,9 +8,14 @@ import { Unsure } from "../errors.ts";
 import type { RunningAttempt } from "../step/running-attempt.ts";
 import { BadValue, decode, encodeOutput } from "../values/index.ts";
 import { isPlainObject } from "../values/kinds.ts";
-import { CLAIM, FINISH, type Query } from "./table.ts";
+import { type Database, isTrusted, trusted } from "./libraries.ts";
+import { warnOfLoop } from "./loops.ts";
+import { CLAIM, FINISH, IS_SAME_TRANSACTION, type Query, UNCLAIM } from "./table.ts";
 
-/** The first attempt saves this before it writes. So an undo knows that a missing row means no effect. */
+/**
+ * The first attempt saves this before it writes. So an undo knows what a missing row means. common/src/once.rs has the
+ * same value.
+ */
 const MARK = "holdfast.once";
 const OUTPUT_BYTES_MAX = 32 << 20;
 
@@ -28,11 +33,12 @@ interface Row {
   state: string;
   output: string | null;
   gone: unknown;
+  name: string;
 }
 
 export class Claim {
   readonly #attempt: RunningAttempt;
-  readonly #dialect: keyof typeof CLAIM;
+  readonly #database: Database<unknown>;
   readonly #options: Options;
   readonly #isUndo: boolean;
   readonly #key: string;
@@ -40,23 +46,33 @@ export class Claim {
   readonly #claim = `begun ${randomUUID()}`;
   #state = this.#claim;
   #output: string | null = null;
+  #table = "holdfast_steps";
+  #stepHasOutput = false;
+  #stepHasMark = false;
 
-  constructor(attempt: RunningAttempt, dialect: keyof typeof CLAIM, options: Options) {
+  constructor(attempt: RunningAttempt, database: Database<unknown>, options: Options) {
     if (claimed.has(attempt)) {
       throw new Unsure("it uses `once` twice, but has only one key; make each transaction a step of its own");
     }
     claimed.add(attempt);
     this.#attempt = attempt;
-    this.#dialect = dialect;
+    this.#database = database;
     this.#options = options;
     this.#isUndo = attempt.call.role === "undo";
     const given = JSON.parse(attempt.call.input);
     this.#key = this.#isUndo ? given.key : attempt.idempotencyKey;
     this.#digest = digestOf(this.#isUndo ? given.input : given);
+    warnOfLoop(attempt, this.#digest);
   }
 
-  async mark(): Promise<void> {
-    if (this.#attempt.number === 1 && !this.#isUndo && !this.#options.fromStart) await this.#attempt.save(MARK);
+  /** Talks to the cluster before the transaction, so that no lock is held meanwhile. */
+  async prepare(): Promise<void> {
+    if (this.#isUndo) {
+      this.#stepHasOutput = (await this.#attempt.readText("output_of_step")) !== null;
+      this.#stepHasMark = (await this.#attempt.readText("saved_by_step")) === JSON.stringify(MARK);
+    } else if (this.#attempt.number === 1 && !this.#options.fromStart) {
+      await this.#attempt.save(MARK);
+    }
   }
 
   /** Inserts or locks the row, which orders this attempt among all others. Returns whether the code has to run. */
@@ -64,17 +80,41 @@ export class Claim {
     const { idleMs } = this.#options;
     const { runId, step } = this.#attempt;
     const values = { key: this.#key, runId, step, digest: this.#digest, claim: this.#claim, idleMs: String(idleMs) };
-    const [row] = await query<Row>(CLAIM[this.#dialect], values);
+    const [row] = await query<Row>(CLAIM[this.#database.dialect], values);
     if (!row) throw new TypeError("the function query of the database has to return the rows of RETURNING");
+    if (!isTrusted(this.#database)) await this.#refuseAutocommit(query);
     const conflict = this.#conflictWith(row);
     if (conflict) {
       const advice =
         "if this call has to write, delete the row and resume the run; otherwise use `holdfast step complete`";
       throw new Unsure(`the row ${this.#key} of holdfast_steps ${conflict}; ${advice}`);
     }
+    if (!row.name.includes(":")) this.#table = row.name; // a colon would begin a parameter
     this.#state = row.state;
     this.#output = row.output?.slice("=".length) ?? null;
     return this.#isUndo ? await this.#needsUndo(query) : row.state === this.#claim;
+  }
+
+  async #refuseAutocommit(query: Query): Promise<void> {
+    if (await this.#isInTransaction(query)) return void trusted(this.#database);
+    await query(UNCLAIM, { key: this.#key, claim: this.#claim });
+    throw new Unsure(
+      "nothing is written, because its connection is in autocommit mode, where nothing rolls back; " +
+        "the function transaction of its database has to send BEGIN on the connection that query uses",
+    );
+  }
+
+  async #isInTransaction(query: Query): Promise<boolean> {
+    if (this.#database.dialect === "postgresql") {
+      return (await query(`SELECT 1 WHERE ${IS_SAME_TRANSACTION}`, { claim: this.#claim })).length > 0;
+    }
+    try {
+      await query("BEGIN", {}); // SQLite refuses this within a transaction, which goes on
+    } catch {
+      return true;
+    }
+    await query("ROLLBACK", {}).catch(() => {}); // a pool may have done that already
+    return false;
   }
 
   #conflictWith({ step, digest, state, gone }: Row): string | undefined {
@@ -91,10 +131,27 @@ export class Claim {
 
   async #needsUndo(query: Query): Promise<boolean> {
     if (this.#state === "undone") return false;
-    if (this.#state === "done" || (await this.#attempt.readText("output_of_step")) !== null) return true;
-    const hasMark = (await this.#attempt.readText("saved_by_step")) === JSON.stringify(MARK);
-    await this.#setState(query, hasMark || this.#options.fromStart ? "undone" : "doubted");
-    return false;
+    const attempt = this.#attempt;
+    if (this.#state === "done") {
+      if (this.#stepHasOutput || this.#output === null || this.#output === "null") return true;
+      claimed.delete(attempt);
+      attempt.giveOutputOfStep(this.#output);
+      throw new Error("the undo is called again, with the output that `once` has found in the row of its step");
+    }
+    if (!this.#stepHasOutput) {
+      await this.#setState(query, this.#stepHasMark || this.#options.fromStart ? "undone" : "doubted");
+      return false;
+    }
+    // Neither `cx.addUndo` nor a mock writes a row.
+    const hasRunCode = "undoes_step" in attempt.call && !attempt.pipe.options.isTest;
+    if (this.#stepHasMark || (this.#options.fromStart && hasRunCode)) {
+      throw new Unsure(
+        "its step has completed with `once`, but has no row in holdfast_steps, so the database may have lost that " +
+          "commit, as in a failover; undo its effect by hand if it is there, and record that with " +
+          "`holdfast step complete`",
+      );
+    }
+    return true;
   }
 
   async finish(query: Query, output: unknown): Promise<void> {
@@ -129,7 +186,7 @@ export class Claim {
 
   async #setState(query: Query, state: string): Promise<void> {
     const values = { key: this.#key, found: this.#state, claim: this.#claim, state, output: this.#output };
-    if ((await query(FINISH[this.#dialect], values)).length === 0) {
+    if ((await query(FINISH[this.#database.dialect](this.#table), values)).length === 0) {
       const advice = "`once` commits for the step, so remove its commit or rollback";
       throw new Unsure(`its transaction has ended early, so a part of its work may be written; ${advice}`);
     }

@@ -1,45 +1,30 @@
-// `Database`: the transactions of any library behind one interface, and its forms for Drizzle and Kysely.
+// `Database`: the transactions of any library behind one interface, and its form for Kysely.
 
 /** What {@link once} needs of a library for SQL. {@link fromDrizzle} and {@link fromKysely} create one. */
 export interface Database<Tx> {
   /** Decides the SQL of the statements. */
   readonly dialect: "postgresql" | "sqlite";
-  /** Runs a function in a transaction. It commits if the function returns, and rolls back if it throws. */
+  /**
+   * Runs a function in a transaction, on a connection that nothing else uses meanwhile. It commits if the function
+   * returns, and rolls back if it throws.
+   */
   transaction<T>(work: (tx: Tx) => Promise<T>): Promise<T>;
   /** Executes a statement, which is given as the parts of a tagged template. It returns each row as an object. */
   query(tx: Tx, parts: TemplateStringsArray, values: unknown[]): Promise<unknown[]>;
 }
 
-type Tag<Query> = (parts: TemplateStringsArray, ...values: unknown[]) => Query;
+export type Tag<Query> = (parts: TemplateStringsArray, ...values: unknown[]) => Query;
 
-interface DrizzleTransaction {
-  all(query: unknown): Promise<unknown[]>;
-  execute(query: unknown): Promise<unknown[] | { rows: unknown[] }>;
+const knownToBegin = new WeakSet<object>();
+
+/** Notes that the transactions of a database are real ones, which saves a statement. */
+export function trusted<Tx>(database: Database<Tx>): Database<Tx> {
+  knownToBegin.add(database);
+  return database;
 }
 
-/**
- * Lets {@link once} use a database of Drizzle.
- *
- * @param db What `drizzle(…)` returns.
- * @param sql The template tag that `drizzle-orm` exports.
- * @throws {TypeError} The driver is synchronous, as better-sqlite3 is. Its transactions cannot await anything.
- */
-export function fromDrizzle<Tx>(
-  db: { transaction<T>(work: (tx: Tx) => Promise<T>): Promise<T> },
-  sql: Tag<unknown>,
-): Database<Tx> {
-  if ("resultKind" in db && db.resultKind === "sync") {
-    throw new TypeError("this driver of Drizzle has no async transactions; use drizzle-orm/libsql for SQLite");
-  }
-  const dialect = "all" in db ? "sqlite" : "postgresql";
-  return {
-    dialect,
-    transaction: (work) => db.transaction(work),
-    async query(tx, parts, values) {
-      const result = await (tx as DrizzleTransaction)[dialect === "sqlite" ? "all" : "execute"](sql(parts, ...values));
-      return Array.isArray(result) ? result : result.rows;
-    },
-  };
+export function isTrusted(database: object): boolean {
+  return knownToBegin.has(database);
 }
 
 /**
@@ -54,9 +39,9 @@ export function fromKysely<Tx>(
   sql: Tag<{ execute(tx: NoInfer<Tx>): Promise<{ rows: unknown[] }> }>,
   dialect: "postgresql" | "sqlite",
 ): Database<Tx> {
-  return {
+  return trusted({
     dialect,
     transaction: (work) => db.transaction().execute(work),
     query: async (tx, parts, values) => (await sql(parts, ...values).execute(tx)).rows,
-  };
+  });
 }

@@ -2,7 +2,9 @@
 
 import { context, refuseInWorkflow } from "../context.ts";
 import { type Duration, ms } from "../duration.ts";
+import { Unsure } from "../errors.ts";
 import { refuseUnknown } from "../options.ts";
+import { causesOf, describe, isError } from "../places.ts";
 import { Claim } from "./claim.ts";
 import type { Database } from "./libraries.ts";
 import { CLAIM, inTransaction } from "./table.ts";
@@ -18,7 +20,7 @@ import { CLAIM, inTransaction } from "./table.ts";
  * @param code Gets the transaction, and returns the output of the step.
  * @param options PostgreSQL ends the transaction after `idleTimeout` without a statement, 30 seconds by default. So a
  *   frozen worker loses its locks. Set `fromStart` for a step and its undo if no open run has attempted the step without
- *   `once`. That saves a commit in the cluster, and the undo is never in doubt.
+ *   `once`. That saves a commit in the cluster, and the undo knows what a missing row means.
  */
 export async function once<Tx, Out>(
   database: Database<Tx>,
@@ -33,10 +35,21 @@ export async function once<Tx, Out>(
   }
   const attempt = context.attempts.getStore();
   if (!attempt) return await inTransaction(database, async (_, tx) => await code(tx));
-  const claim = new Claim(attempt, database.dialect, { fromStart, idleMs: ms(idleTimeout) });
-  await claim.mark();
+  const claim = new Claim(attempt, database, { fromStart, idleMs: ms(idleTimeout) });
+  await claim.prepare();
   await inTransaction(database, async (query, tx) => {
     if (await claim.take(query)) await claim.finish(query, await code(tx));
-  });
+  }).catch(pauseForIsolation);
   return claim.result() as Out;
+}
+
+/** A retry would only repeat this error. */
+function pauseForIsolation(error: unknown): never {
+  const isLate = (cause: unknown) =>
+    isError(cause) && cause.message.includes("ISOLATION LEVEL must be called before any query");
+  if (!causesOf(error).some(isLate)) throw error;
+  throw new Unsure(
+    "nothing is written, because the step sets its isolation level after `once` has begun; give `once` a pool with " +
+      `{ options: "-c default_transaction_isolation=serializable" }: ${describe(error)}`,
+  );
 }

@@ -74,10 +74,15 @@ async function perform(execution: Execution): Promise<Answer> {
   }
 }
 
-async function call({ attempt, code }: Execution): Promise<unknown> {
+/** `once` may find the output that an undo lacks. The outcome of the first call does not count then. */
+async function call(execution: Execution): Promise<unknown> {
+  const { attempt, code } = execution;
+  attempt.hasNewInput = false;
   try {
-    return await code(attempt.input as never, attempt);
+    const output = await code(attempt.input as never, attempt);
+    return attempt.hasNewInput ? call(execution) : output;
   } catch (error) {
+    if (attempt.hasNewInput) return call(execution);
     // This is within the hook, whose scope or span the line belongs to.
     const isRepetitive = attempt.pipe.options.isTest && attempt.number > LOGGED_ATTEMPTS_IN_TEST;
     if (!isRepetitive && !hasFollowedStop(attempt, error) && !meantOutcome(error)) {

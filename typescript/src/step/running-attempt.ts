@@ -9,7 +9,7 @@ import type { Pipe } from "../host/pipe.ts";
 import type * as wire from "../host/wire.ts";
 import { type Deferred, deferred, handled } from "../promises.ts";
 import { clearTimeout, monotonicMs, setTimeout } from "../real.ts";
-import { BadValue, decode, encode, type Schema } from "../values/index.ts";
+import { BadValue, decode, decodeInput, encode, type Schema } from "../values/index.ts";
 import type { Attempt } from "./attempt.ts";
 import { Emitter } from "./emitter.ts";
 
@@ -33,6 +33,8 @@ export class RunningAttempt implements Attempt {
   readonly step: string;
   readonly item: number | undefined;
   input: unknown;
+  /** Whether the code has to be called again. */
+  hasNewInput = false;
   readonly #pipe: Pipe;
   readonly #id: number;
   readonly #call: wire.HostCallStep;
@@ -48,6 +50,7 @@ export class RunningAttempt implements Attempt {
   readonly #openWrites = new Set<Promise<void>>();
   #lastSave: Promise<void> | undefined;
   #hasEnded = false;
+  #foundOutput: string | undefined;
 
   constructor(pipe: Pipe, id: number, call: wire.HostCallStep, definition: AnyStep) {
     this.#call = call;
@@ -226,7 +229,17 @@ export class RunningAttempt implements Attempt {
   }
 
   readText(name: string): Promise<string | null> {
+    if (name === "output_of_step" && this.#foundOutput) return Promise.resolve(this.#foundOutput);
     return this.#ask({ [name]: {} });
+  }
+
+  /** Has an undo called again, with an output that the cluster has never learned. */
+  giveOutputOfStep(output: string): void {
+    // Parsing could change the numbers of the input.
+    const text = this.#call.input.replace(/^(.*"output":)null/s, (_, before) => before + output);
+    this.input = decodeInput(this.#definition, text);
+    this.#foundOutput = output;
+    this.hasNewInput = true;
   }
 
   #track(write: Promise<void>): Promise<void> {
