@@ -167,6 +167,8 @@ describe("with a node", async () => {
     assert.deepEqual([kept.every, kept.input, kept.next[0]], ["2d", { my_key: 1 }, new Date("2040-01-08T08:00:00Z")]);
     assert.match(kept.starting ?? "", /^2040-01-08/);
     assert.equal(kept.tenant, "7");
+    const moved = await schedule.update({ starting: new Date("2041-01-08T08:00:00.250Z") });
+    assert.equal(moved.starting, "2041-01-08T09:00:00");
 
     const nulls = Object.fromEntries(Object.keys({ ...resettable, ...others }).map((name) => [name, null]));
     const reset = await schedule.update({ ...nulls, tenant: null, input: null });

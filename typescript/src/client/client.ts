@@ -2,7 +2,7 @@
 
 import type { AnyEntity, Entity } from "../definitions/entity.ts";
 import { checkKind, type Signal } from "../definitions/names.ts";
-import type { AnyWorkflow, Workflow } from "../definitions/workflow.ts";
+import { type AnyWorkflow, type Workflow, workflowOf } from "../definitions/workflow.ts";
 import { ms } from "../duration.ts";
 import type * as wire from "../host/wire.ts";
 import { type Id, idOf, optionalIdOf } from "../ids.ts";
@@ -86,7 +86,7 @@ export class Client implements AsyncDisposable {
   /**
    * Starts a run, and returns once the cluster has stored it. Repeating the call starts no second run.
    *
-   * @param workflow The workflow.
+   * @param workflow The workflow, or its name. With a name, the output is plain JSON.
    * @param id The ID of the run. Derive it from your own data, such as the number of an order.
    * @returns The run. With the option `overlap`, it may be an earlier one with another ID.
    * @throws {ClientError} The kind is `id_conflict` if the ID belongs to a run with another workflow or input, and
@@ -94,13 +94,13 @@ export class Client implements AsyncDisposable {
    * @throws {BadValue} The input does not match its schema, or cannot be stored as JSON without a change.
    */
   async start<In, Out, T = unknown, Given = never>(
-    workflow: Workflow<In, Out, Given>,
+    workflow: Workflow<In, Out, Given> | string,
     id: string | number | bigint,
     ...[input, options = {}]: InputAnd<In | Given, StartOptions<T>>
   ): Promise<Run<Out>> {
-    checkKind(workflow, "workflow", "client.start");
-    const start = newRun(workflow, id, input, options);
-    return new Run(this.#connection, await this.#connection.ask({ start }), { workflow });
+    const defined = workflowOf(workflow, "client.start");
+    const start = newRun(defined, id, input, options);
+    return new Run(this.#connection, await this.#connection.ask({ start }), { workflow: defined });
   }
 
   /**
@@ -110,7 +110,7 @@ export class Client implements AsyncDisposable {
    * of two. A client with a `timeout` makes both calls, because its timeout applies only to the start. The option `timeout`
    * limits the run. To limit only the wait, use {@link Run.result}.
    *
-   * @param workflow The workflow.
+   * @param workflow The workflow, or its name. With a name, the output is plain JSON.
    * @param id The ID of the run. Repeating the call with it starts no second run, and returns the same output.
    * @throws {RunFailed} The run has failed, was cancelled or terminated, or has timed out.
    * @throws {ClientError} The cluster refuses the start, as for {@link Client.start}, or no node has answered.
@@ -123,18 +123,18 @@ export class Client implements AsyncDisposable {
    * ```
    */
   async execute<In, Out, T = unknown, Given = never>(
-    workflow: Workflow<In, Out, Given>,
+    workflow: Workflow<In, Out, Given> | string,
     id: string | number | bigint,
     ...[input, options = {}]: InputAnd<In | Given, StartOptions<T>>
   ): Promise<Out> {
-    checkKind(workflow, "workflow", "client.execute");
+    const defined = workflowOf(workflow, "client.execute");
     const connection = this.#connection;
-    const start = newRun(workflow, id, input, options);
+    const start = newRun(defined, id, input, options);
     // One call reports neither when the start is stored, nor that the run is held, for which a test has to fail.
     if (connection.timeoutMs !== undefined || connection.isTest) {
-      return await new Run<Out>(connection, await connection.ask({ start }), { workflow }).result();
+      return await new Run<Out>(connection, await connection.ask({ start }), { workflow: defined }).result();
     }
-    return decode(await connection.wait<string>({ execute: start }, {}), workflow.output) as Out;
+    return decode(await connection.wait<string>({ execute: start }, {}), defined.output) as Out;
   }
 
   /**
@@ -142,7 +142,7 @@ export class Client implements AsyncDisposable {
    *
    * The schema of the workflow checks the item as a list of one. It has to accept any list of 1 to `maxItems` such items.
    *
-   * @param workflow A workflow whose input is an array.
+   * @param workflow A workflow whose input is an array, or its name.
    * @param id The ID of the item, in the form `KEY~EVENT`. A repeat adds nothing, and returns the same run.
    * @param item It has at most 256 KiB.
    * @param options The serial key, the limits of a list, and the settings of its run.
@@ -157,14 +157,14 @@ export class Client implements AsyncDisposable {
    * ```
    */
   async collect<In extends readonly unknown[], Out, Given = never>(
-    workflow: Workflow<In, Out, Given>,
+    workflow: Workflow<In, Out, Given> | string,
     id: string | number | bigint,
     item: NoInfer<In[number] | Extract<Given, readonly unknown[]>[number]>,
     options: CollectOptions,
   ): Promise<Run<Out>> {
-    checkKind(workflow, "workflow", "client.collect");
-    const start = collectFields(workflow, id, item, options);
-    return new Run(this.#connection, await this.#connection.ask({ start }), { workflow });
+    const defined = workflowOf(workflow, "client.collect");
+    const start = collectFields(defined, id, item, options);
+    return new Run(this.#connection, await this.#connection.ask({ start }), { workflow: defined });
   }
 
   /**
@@ -322,7 +322,7 @@ export class Client implements AsyncDisposable {
    *
    * If the schedule exists, its definition is replaced, and settings that you leave out get their defaults.
    *
-   * @param workflow The workflow of the runs.
+   * @param workflow The workflow of the runs, or its name.
    * @param name The name of the schedule. The ID of each run is this name and its time.
    * @param input The input of each run.
    * @param options The times, and the settings of the runs.
@@ -333,20 +333,20 @@ export class Client implements AsyncDisposable {
    * ```
    */
   async createSchedule<In, Given = never>(
-    workflow: Workflow<In, unknown, Given>,
+    workflow: Workflow<In, unknown, Given> | string,
     name: string,
     input: NoInfer<In | Given>,
     options: ScheduleOptions,
   ): Promise<Schedule<In>> {
-    checkKind(workflow, "workflow", "client.createSchedule");
+    const defined = workflowOf(workflow, "client.createSchedule");
     checkString("the name of a schedule", name);
     if (options === undefined) throw new TypeError("createSchedule needs the input, and then { cron } or { every }");
     const set: wire.ScheduleSettings = {
       ...scheduleFields({ ...options, zone: options.zone ?? "", overlap: options.overlap ?? "skip" }),
-      workflow: workflow.name,
-      input: scheduleInput(name, workflow, input, options),
+      workflow: defined.name,
+      input: scheduleInput(name, defined, input, options),
     };
-    return new Schedule(this.#connection, await this.#connection.ask({ schedule: { name, call: { set } } }), workflow);
+    return new Schedule(this.#connection, await this.#connection.ask({ schedule: { name, call: { set } } }), defined);
   }
 
   /** Returns a handle for a schedule that exists. This calls no node. */

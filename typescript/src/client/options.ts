@@ -7,9 +7,11 @@ import { type Duration, epochMs, ms } from "../duration.ts";
 import type * as wire from "../host/wire.ts";
 import { type Id, idOf, optionalIdOf } from "../ids.ts";
 import { count, refuseUnknown } from "../options.ts";
-import { encode, encodeInput, encodeItem } from "../values/index.ts";
+import { BadValue, encode, encodeInput, encodeItem } from "../values/index.ts";
 import { repeatable } from "./repeats.ts";
 import type { Status } from "./status.ts";
+
+const ID_FIRST = 'write the ID and then the input, as in client.start(workflow, "order-7", input)';
 
 /** Up to eight values by which {@link Client.runs} finds a run. Numbers have to be whole. */
 export type Attributes = Readonly<Record<string, string | number | boolean>>;
@@ -218,14 +220,26 @@ export function startFields(
   options: EntityOptions & { ifEnded: IfEnded },
 ): wire.NewRun {
   const { ifEnded, traceparent, ...settings } = options;
+  if (typeof id === "object" && id !== null) {
+    throw new TypeError(`the ID of a run has to be a string or an integer, and is an object; ${ID_FIRST}`);
+  }
   return {
     ...runFields("a start", settings),
     workflow: workflow.name,
     id: idOf("the ID of a run", id),
-    input: workflow.kind === "entity" ? "null" : repeatable((form) => encodeInput(workflow, input, form)),
+    input: workflow.kind === "entity" ? "null" : startInput(workflow, input),
     if_ended: ifEnded,
     traceparent,
   };
+}
+
+function startInput(workflow: AnyWorkflow, input: unknown): wire.Payload {
+  try {
+    return repeatable((form) => encodeInput(workflow, input, form));
+  } catch (error) {
+    if (input !== undefined || !(error instanceof BadValue)) throw error;
+    throw new BadValue(`${error.message}; the call has an ID but no input, so ${ID_FIRST}`, error.path);
+  }
 }
 
 /** @internal */

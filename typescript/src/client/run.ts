@@ -2,7 +2,7 @@
 
 import { refuseInWorkflow } from "../context.ts";
 import { checkReceiver, type Handler } from "../definitions/entity.ts";
-import { checkKind, type RequestType, type Stream, type View } from "../definitions/names.ts";
+import { checkKind, named, type RequestType, type Stream, type View } from "../definitions/names.ts";
 import type { Step } from "../definitions/step.ts";
 import type { AnyWorkflow } from "../definitions/workflow.ts";
 import { type Duration, ms } from "../duration.ts";
@@ -37,6 +37,9 @@ import {
 } from "./streams.ts";
 import { follow, type WaitingOptions } from "./waiting.ts";
 
+const GAVE_UP = /^paused: [^:]+ gave up after /;
+const AFTER_GIVING_UP =
+  'resume the run to try again, or add onGiveUp: "fail" to the retry policy to get StepFailed in the workflow';
 const EXPLAINED_WITHIN_MS = 1000;
 
 /** The options of {@link Run.result}. */
@@ -118,6 +121,9 @@ export class Run<Out = unknown> extends Changes<Status> {
       const output = await this.#connection.wait<string>(this.#call(call), waiting);
       return decode(output, this.#fields.workflow?.output) as Out;
     } catch (error) {
+      if (error instanceof ClientError && error.kind === "held" && GAVE_UP.test(error.message)) {
+        throw new ClientError("held", error.code, `${error.message}; ${AFTER_GIVING_UP}`);
+      }
       // With a timeout of 0, the caller only polls.
       if (!(timeoutMs && error instanceof ClientError && error.kind === "timed_out")) throw error;
       throw new ClientError("timed_out", "", `gave up waiting for run ${this.id}: ${await this.#explainDelay(signal)}`);
@@ -160,11 +166,11 @@ export class Run<Out = unknown> extends Changes<Status> {
     return attempts.map(readFailedAttempt);
   }
 
-  /** Returns the last value that the run has published for a view, or `undefined` if there is none. */
-  async view<T>(view: View<T>): Promise<T | undefined> {
-    checkKind(view, "view", "run.view");
-    const value = await this.#ask<string | null>({ view: { name: view.name } });
-    return value === null ? undefined : (decode(value, view.schema) as T);
+  /** Returns the last value that the run has published for a view or its name, or `undefined` if there is none. */
+  async view<T>(view: View<T> | string): Promise<T | undefined> {
+    const { name, schema } = named(view, "view", "run.view");
+    const value = await this.#ask<string | null>({ view: { name } });
+    return value === null ? undefined : (decode(value, schema) as T);
   }
 
   /**
@@ -182,11 +188,11 @@ export class Run<Out = unknown> extends Changes<Status> {
    * }
    * ```
    */
-  watch<T>(view: View<T>, options: WaitingOptions = {}): AsyncIterableIterator<T> {
-    checkKind(view, "view", "run.watch");
+  watch<T>(view: View<T> | string, options: WaitingOptions = {}): AsyncIterableIterator<T> {
+    const defined = named(view, "view", "run.watch");
     const { timeout, signal } = only("watch", options, "timeout", "signal");
     return follow({ timeoutMs: ms(timeout), signal }, (signal) =>
-      valuesOf((call) => this.#connection.wait(this.#call(call), { signal }), view),
+      valuesOf((call) => this.#connection.wait(this.#call(call), { signal }), defined),
     );
   }
 
@@ -207,13 +213,13 @@ export class Run<Out = unknown> extends Changes<Status> {
    * }
    * ```
    */
-  read<T>(stream: Stream<T>, options: ReadOptions = {}): AsyncIterableIterator<StreamBatch<T>> {
-    checkKind(stream, "stream", "run.read");
+  read<T>(stream: Stream<T> | string, options: ReadOptions = {}): AsyncIterableIterator<StreamBatch<T>> {
+    const defined = named(stream, "stream", "run.read");
     const { timeout, signal } = only("read", options, "after", "follow", "timeout", "signal");
     return follow({ timeoutMs: ms(timeout), signal }, (signal) => {
       const ask = <Page>(call: wire.RunCall): Promise<Page> =>
         options.follow === false ? this.#ask(call, signal) : this.#connection.wait(this.#call(call), { signal });
-      return batchesOf(ask, stream, options);
+      return batchesOf(ask, defined, options);
     });
   }
 
@@ -225,15 +231,15 @@ export class Run<Out = unknown> extends Changes<Status> {
   /**
    * Returns a token with which a web page reads this one stream from a node, without an API key.
    *
-   * @param stream The stream.
+   * @param stream The stream, or its name.
    * @param options `validFor` is how long the token lasts, at most 24 hours. The default is an hour. The token also ends
    * with the API key of this client.
    * @throws {ClientError} The cluster has no API keys, or there is no such run.
    */
-  async streamToken(stream: Stream, options: { validFor?: Duration | undefined } = {}): Promise<StreamToken> {
-    checkKind(stream, "stream", "run.streamToken");
+  async streamToken(stream: Stream | string, options: { validFor?: Duration | undefined } = {}): Promise<StreamToken> {
+    const { name } = named(stream, "stream", "run.streamToken");
     const { validFor } = only("streamToken", options, "validFor");
-    const call: wire.RunCall = { stream_token: { stream: stream.name, valid_for_ms: ms(validFor) } };
+    const call: wire.RunCall = { stream_token: { stream: name, valid_for_ms: ms(validFor) } };
     const { token, expires_ms } = await this.#ask<wire.StreamToken>(call);
     return { token, expires: new Date(expires_ms) };
   }

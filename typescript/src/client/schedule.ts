@@ -14,8 +14,8 @@ export interface ScheduleOptions extends RunSettings {
   cron?: string | undefined;
   /** The times as an interval. */
   every?: Duration | undefined;
-  /** The first time of an interval as a local time in `zone`, such as `"2027-01-08T09:00:00"`. */
-  starting?: string | undefined;
+  /** The first time of an interval: a `Date`, or a local time in `zone` such as `"2027-01-08T09:00:00"`. */
+  starting?: Date | string | undefined;
   /** The time zone of `cron` or `starting`, such as `"Europe/Berlin"`. The default is UTC. */
   zone?: string | undefined;
   /** What happens to a time that comes while an earlier run is open. The default is `"skip"`. */
@@ -154,13 +154,19 @@ export function scheduleFields(options: ScheduleOptions): wire.ScheduleSettings 
     ...runFields("a schedule", settings),
     cron,
     every_ms: ms(every),
-    starting,
+    starting: firstTime(starting),
     zone,
     overlap,
     catch_up_ms: ms(catchUp),
     jitter_ms: ms(jitter),
     input_is_template: inputIsTemplate,
   };
+}
+
+/** Nodes take only whole seconds. */
+function firstTime(starting: Date | string | undefined): string | undefined {
+  if (typeof starting !== "object" || starting === null) return starting;
+  return new Date(epochMs(starting)).toISOString().replace(/\.\d+Z$/, "Z");
 }
 
 /** @internal */

@@ -169,3 +169,14 @@ export function checkKind(value: unknown, kind: string, caller: string): void {
   if ((value as { kind?: unknown } | undefined)?.kind === kind) return;
   throw new TypeError(`${caller} needs what ${kind}("name", …) has returned`);
 }
+
+/**
+ * Returns a view or a stream. A name stands for one without a schema, whose values are plain JSON.
+ *
+ * @internal
+ */
+export function named<Named extends View | Stream>(given: Named | string, kind: Named["kind"], caller: string): Named {
+  if (typeof given === "string") return { kind, name: checkName(given), schema: undefined } as Named;
+  checkKind(given, kind, caller);
+  return given;
+}

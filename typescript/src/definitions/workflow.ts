@@ -14,7 +14,7 @@ import type {
   Sent,
 } from "../values/index.ts";
 import type { Cx } from "../workflow/cx.ts";
-import { checkName } from "./names.ts";
+import { checkKind, checkName } from "./names.ts";
 import { checkSchemas, type Schemas } from "./step.ts";
 
 /** The function of a workflow. */
@@ -102,4 +102,15 @@ export function workflow<In, Out>(
     warnOnce(`the version of workflow ${name} at ${place} has no effect without its code; the cluster chooses it`);
   const schemas = checkSchemas(`workflow ${name}`, input, output);
   return { kind: "workflow", name, version: count("version", version) ?? 1, code, ...schemas, place };
+}
+
+/**
+ * Returns a workflow. A name stands for one without schemas, whose values are plain JSON.
+ *
+ * @internal
+ */
+export function workflowOf(given: AnyWorkflow | string, caller: string): AnyWorkflow {
+  if (typeof given === "string") return workflow(given);
+  checkKind(given, "workflow", caller);
+  return given;
 }

@@ -9,11 +9,13 @@ import type * as wire from "../host/wire.ts";
 import { log } from "../log.ts";
 import { describe, isError, textOf, traceOf } from "../places.ts";
 import { BadValue, decodeInput, encodeOutput } from "../values/index.ts";
+import { isPlainObject } from "../values/kinds.ts";
 import type { Attempt } from "./attempt.ts";
 import type { RunningAttempt } from "./running-attempt.ts";
 import { isUnanswered } from "./unanswered.ts";
 
 const THROTTLED_BY_DEFAULT_MS = 60_000;
+const NO_OUTPUT = "its output is null, because an undo also runs if its step has failed; find the effect by its key";
 /** A test cluster makes the attempts of a whole day at once, which are about 2,000. */
 const LOGGED_ATTEMPTS_IN_TEST = 3;
 /** The names that outcomes have in the logs and metrics of Rust. */
@@ -139,7 +141,8 @@ function explain(attempt: RunningAttempt, error: unknown): wire.CallError {
   const meant = meantOutcome(error);
   if (!meant) {
     const kind = isAssertion(error) ? "crashed" : "retry";
-    return { kind, message: describe(error), traceback, is_unanswered: isUnanswered(error) || undefined };
+    const message = mayHaveReadMissingOutput(attempt, error) ? `${describe(error)}; ${NO_OUTPUT}` : describe(error);
+    return { kind, message, traceback, is_unanswered: isUnanswered(error) || undefined };
   }
   if (meant instanceof Fail) return { kind: "fail", ...fieldsOf(meant), traceback };
   const message = textOf(meant.message);
@@ -151,6 +154,11 @@ function explain(attempt: RunningAttempt, error: unknown): wire.CallError {
   return meant instanceof NotYet
     ? { kind: "not_yet", message, after_ms }
     : { kind: "retry", message, after_ms, traceback };
+}
+
+function mayHaveReadMissingOutput({ input }: RunningAttempt, error: unknown): boolean {
+  const lacksOutput = isPlainObject(input) && input.output === null && "input" in input && "key" in input;
+  return lacksOutput && isError(error) && error.name === "TypeError" && /\bnull\b/.test(textOf(error.message));
 }
 
 function delayMs(after: RetryAfter | undefined): number | undefined {

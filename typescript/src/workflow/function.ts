@@ -26,6 +26,7 @@ import { ScopedCx } from "./scoped-cx.ts";
 const ACTIONS_MAX = 100_000;
 /** The watchdog does not see a loop over branches, because each of them lets the event loop run. */
 const SLICES_MAX = 3 * ACTIONS_MAX;
+const AFTER_ERROR = "fix the code and resume the run, or throw a Fail where a run should fail";
 
 /** What a function needs to know of its worker. */
 export interface Surroundings {
@@ -228,7 +229,7 @@ export class WorkflowFunction {
       // Libraries replace the reason of an aborted signal with errors of their own.
       this.end({ fail: { code: "CANCELLED", message: this.#cancelReason } }, place);
     } else {
-      this.breakWith(describe(error), error);
+      this.breakWith(this.start.entity ? describe(error) : `${describe(error)}; ${AFTER_ERROR}`, error);
     }
   }
 
