@@ -13,3 +13,8 @@ pub(crate) fn in_step_of<F: Future>(run: String, body: F) -> impl Future<Output 
 pub(crate) fn is_own_run(run: &str) -> bool {
     RUN.try_with(|own| own == run).unwrap_or(false)
 }
+
+/// Whether the current task is a step.
+pub(crate) fn is_in_step() -> bool {
+    RUN.try_with(|own| !own.is_empty()).unwrap_or(false)
+}

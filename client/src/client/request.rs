@@ -13,13 +13,14 @@ use super::{
     run::Run,
 };
 use crate::{
-    call::{CallFuture, Caller, is_own_run},
+    call::{CallFuture, Caller, is_in_step, is_own_run},
     codec::explain,
     debug::show_fields,
     digest::{Encoded, VALUE_BYTES_MAX},
     error::ClientError,
     id::IntoId,
     names::{Data, Request},
+    notice,
 };
 
 /// How long a caller waits by default. Without a limit, two runs that ask each other would wait forever.
@@ -73,6 +74,7 @@ impl<R> Run<R> {
                 input,
                 ..Default::default()
             }),
+            has_random_id: self.request_id.is_none(),
             timeout: TIMEOUT,
             reply: PhantomData,
         }
@@ -125,6 +127,7 @@ pub struct OutgoingRequest<O> {
     caller: Caller,
     /// The message, or why it cannot be sent.
     request: Result<v1::SendRequest, ClientError>,
+    has_random_id: bool,
     timeout: Duration,
     reply: PhantomData<fn() -> O>,
 }
@@ -165,6 +168,7 @@ impl<O> OutgoingRequest<O> {
         if let Ok(request) = &mut self.request {
             request.request_id = id.into_id();
         }
+        self.has_random_id = false;
         self
     }
 
@@ -192,6 +196,7 @@ impl<O> OutgoingRequest<O> {
     /// Returns `KeyReused`, `Overflow`, `NotFound` or `Client` if the cluster does not accept the request, and
     /// `Pending` if no node answers in time.
     pub async fn send(self) -> Result<SentRequest<O>, RequestError> {
+        self.warn_of_random_id_in_step();
         let (exchange, request) = prepare(self.caller, self.request?)?;
         let stored = exchange.wait(Some(request), Until::Stored, self.timeout);
         let stream_position = Some(stored.await?.stream_position);
@@ -207,9 +212,21 @@ impl<O> OutgoingRequest<O> {
     /// # Errors
     /// Returns the errors of [`send`](Self::send).
     pub async fn status(self) -> Result<v1::RequestStatus, RequestError> {
+        self.warn_of_random_id_in_step();
         let (exchange, request) = prepare(self.caller, self.request?)?;
         let settled = exchange.wait(Some(request), Until::Settled, self.timeout);
         settled.await
+    }
+
+    fn warn_of_random_id_in_step(&self) {
+        if let Ok(v1::SendRequest { name, .. }) = &self.request
+            && self.has_random_id
+            && is_in_step()
+        {
+            notice::warning_once(&format!(
+                "a step sends request {name} without an ID, so a retry of the step sends it again; use cx.request in the workflow, or an ID made from cx.idempotency_key()"
+            ));
+        }
     }
 }
 

@@ -43,7 +43,7 @@ pub struct Run<O> {
     /// Where this handle has started the run. Its result is read from a state that is at least as new.
     pub(super) started: Option<v1::Position>,
     /// The id of all changes that are made with this handle. None: each change has an id of its own.
-    request_id: Option<String>,
+    pub(super) request_id: Option<String>,
     output: PhantomData<fn() -> O>,
 }
 

@@ -22,10 +22,13 @@ use crate::{
     error::{self, StepError, StepFailed, StepResult, Unrecorded},
     journal::Digests,
     names::{self, Data, Found, Probe, Step, Undo},
-    protocol, shape,
+    notice, protocol, shape,
     step_cx::StepCx,
     time::millis,
 };
+
+/// Heartbeats are sent once a second, and one of them may be late.
+const HEARTBEAT_MIN: Duration = Duration::from_secs(3);
 
 /// A step that is about to run. Await it to start the step and to get its output.
 ///
@@ -169,7 +172,15 @@ impl<I: Data, O: Data> Call<I, O> {
     ///
     /// Heartbeats are sent at most once a second, so use 3 s or more.
     pub fn heartbeat(self, d: Duration) -> Self {
-        self.change(|step| step.heartbeat_ms = millis(d).max(1))
+        self.change(|step| {
+            if d < HEARTBEAT_MIN {
+                notice::warning_once(&format!(
+                    "step {} has a heartbeat of less than 3 s, but heartbeats are sent at most once a second, so an attempt that works may be stopped and repeated; give it 3 s or more",
+                    step.step
+                ));
+            }
+            step.heartbeat_ms = millis(d).max(1);
+        })
     }
 
     /// Runs the step under a rate or concurrency limit. If a step has several limits, all of them have to admit it.
@@ -268,7 +279,8 @@ impl<I: Data, O: Data> Call<I, O> {
         self.change(|step| certainty::set(step, v1::Certainty::AtMostOnce))
     }
 
-    /// If the worker of the step dies, calls this probe to find out whether the step took effect, before it runs again.
+    /// After a failed attempt or the death of its worker, calls this probe to find out whether the step took effect, before
+    /// it runs again.
     pub fn reconcile(self, probe: Step<Probe<I>, Found<O>>) -> Self {
         self.change(|step| {
             certainty::set(step, v1::Certainty::Reconcile);
@@ -302,6 +314,7 @@ impl<I, O: Data> Future for Call<I, O> {
         let operation = &mut self.operation;
         if let Some(intent::Kind::Step(step)) = &operation.kind {
             certainty::warn_of_default_retries(step);
+            operation.state.note_key_name(step, operation.digests);
             if let Some(body) = &mut operation.step_body {
                 body.pauses_if_unanswered = certainty::has_default_retries(step);
             }

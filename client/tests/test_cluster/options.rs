@@ -167,3 +167,57 @@ fn one_string_may_have_several_endpoints_unless_it_is_a_folder() {
         assert!(builder.contains(read), "{builder}");
     }
 }
+
+#[tokio::test]
+async fn a_heartbeat_that_is_too_short_gets_a_warning() {
+    let log = log_of_two_calls("hasty", |c| c.heartbeat(Duration::from_secs(1))).await;
+    assert!(log.contains("step hasty has a heartbeat of less"), "{log}");
+}
+
+#[tokio::test]
+async fn one_key_name_for_two_inputs_gets_a_warning() {
+    const RENT: Step<u32, ()> = Step::new("rent");
+    logs::capture();
+    let cluster = TestCluster::new();
+    let client = cluster.client();
+    let function = async |cx: Cx, (): ()| {
+        cx.step(RENT, 100).key_name("flat").await?;
+        Ok(cx.step(RENT, 200).key_name("flat").await?)
+    };
+    let worker = Worker::new(&client, "once").workflow(ONCE, function);
+    cluster.spawn(worker.step(RENT, async |_, _| Ok(()))).await;
+    client.start(ONCE, "rents", ()).result().await.unwrap();
+    let log = [logs::lines_of(""), logs::lines_of("rents")]
+        .concat()
+        .join("\n");
+    assert!(log.contains("step rent has one key name"), "{log}");
+}
+
+#[tokio::test]
+async fn a_step_that_sends_a_request_without_an_id_gets_a_warning() {
+    logs::capture();
+    let cluster = TestCluster::new();
+    let client = cluster.client();
+    let door = client.run_json("door");
+    let function = async move |cx: Cx, (): ()| {
+        let door = door.clone();
+        let send = move |_| {
+            let door = door.clone();
+            async move {
+                drop(door.request_text("knock", "null").id("first").await);
+                drop(door.request_text("shout", "null").await);
+                Ok(())
+            }
+        };
+        Ok(cx.run("visit", send).await?)
+    };
+    cluster
+        .spawn(Worker::new(&client, "once").workflow(ONCE, function))
+        .await;
+    client.start(ONCE, "visit", ()).result().await.unwrap();
+    let log = [logs::lines_of(""), logs::lines_of("visit")]
+        .concat()
+        .join("\n");
+    assert!(log.contains("sends request shout without an ID"), "{log}");
+    assert!(!log.contains("sends request knock"), "{log}");
+}

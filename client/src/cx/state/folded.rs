@@ -24,6 +24,8 @@ pub(super) struct Fold {
     next_state: Option<Bytes>,
     /// Whether the run takes the current version with that fold.
     upgrades: bool,
+    /// Whether the function has asked for the state of the last fold. A guest checks this itself.
+    is_read: bool,
     /// The fields of the folded state that no call has read, once the function has asked for the state.
     unread_fields: Option<BTreeSet<String>>,
 }
@@ -43,7 +45,14 @@ impl WorkflowState {
         if let Err(why) = self.check_recordable(what, &encoded, max) {
             panic!("{why}");
         }
-        self.inner.borrow_mut().fold.next_state = Some(encoded.json);
+        let inner = &mut *self.inner.borrow_mut();
+        if !inner.fold.is_read && inner.guest.is_none() && encoded.json != "null" {
+            let run = &self.run;
+            notice::warning(&format!(
+                "run {run} folds, but has not called cx.folded, so it begins again without its state; read the state with cx.folded first"
+            ));
+        }
+        inner.fold.next_state = Some(encoded.json);
     }
 
     pub(crate) fn take_fold(&self) -> Option<Bytes> {
@@ -63,6 +72,7 @@ impl WorkflowState {
     /// # Panics
     /// It has another type.
     pub(crate) fn folded<S: DeserializeOwned>(&self) -> Option<S> {
+        self.inner.borrow_mut().fold.is_read = true;
         let (state, unread) = self.read_folded(unread_fields::read)?;
         self.note_unread_fields(unread);
         Some(state)

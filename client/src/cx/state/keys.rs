@@ -2,8 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_proto::v1;
+
 use super::WorkflowState;
-use crate::journal::OperationKey;
+use crate::{
+    journal::{Digests, OperationKey},
+    notice,
+};
 
 #[derive(Default)]
 pub(super) struct Keys {
@@ -12,6 +17,15 @@ pub(super) struct Keys {
     /// The name and the number of the operation that the function has started last.
     last_name: String,
     last_occurrence: u32,
+    /// The last call of each step with each key name.
+    named_calls: BTreeMap<(String, String), NamedCall>,
+}
+
+#[derive(Clone, Copy)]
+struct NamedCall {
+    digest: u64,
+    /// How often the function had called `undo_to` before. An undo gives a name a new key.
+    undos: u32,
 }
 
 impl Keys {
@@ -43,6 +57,28 @@ impl WorkflowState {
             scope: inner.journal.scope(),
             name: name.to_owned(),
             occurrence: inner.keys.take_occurrence(name),
+        }
+    }
+
+    /// Warns if a step has had this key name with another input. The receiver of a request notices that itself.
+    pub(in crate::cx) fn note_key_name(&self, step: &v1::StepIntent, digests: Digests) {
+        if step.key_name.is_empty() || step.request.is_some() {
+            return;
+        }
+        let keys = &mut self.inner.borrow_mut().keys;
+        let call = NamedCall {
+            digest: digests.0[0],
+            undos: keys.next_occurrence("cx.undo_to"),
+        };
+        let names = (step.step.clone(), step.key_name.clone());
+        let earlier = keys.named_calls.insert(names, call);
+        if earlier
+            .is_some_and(|earlier| earlier.undos == call.undos && earlier.digest != call.digest)
+        {
+            notice::warning_once(&format!(
+                "step {} has one key name for different inputs, so a service may take the later call for a repeat and ignore it; give each effect a name of its own",
+                step.step
+            ));
         }
     }
 

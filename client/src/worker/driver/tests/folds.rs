@@ -1,7 +1,7 @@
 //! Folds: the function begins again with a state, in the same run.
 
 use super::*;
-use crate::Mark;
+use crate::{Mark, notice::tests::events_of};
 
 async fn count(cx: Cx) -> Result<u32, Fail> {
     let first = cx.folded().unwrap_or(1);
@@ -198,4 +198,13 @@ fn a_state_that_is_too_large_is_refused_by_name() {
         &panic_message(&advance),
         &["the state of a fold has 34603010 bytes as JSON, and at most 33554432"],
     );
+}
+
+#[test]
+fn a_function_that_folds_without_reading_its_state_gets_a_warning() {
+    let forgets = async |cx: Cx| -> Result<u32, Fail> { cx.fold(1_u32).await };
+    let log = events_of(|| drop(start(&mut driver_of(forgets))));
+    assert_contains(&log.concat(), &[RUN, "has not called cx.folded"]);
+    let log = events_of(|| drop(folding_advance(&mut driver_of(count))));
+    assert!(!log.concat().contains("cx.folded"), "{log:?}");
 }

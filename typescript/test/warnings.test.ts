@@ -1,0 +1,59 @@
+// Code that completes, and yet doubles or loses something, gets a warning at its first run.
+
+import assert from "node:assert/strict";
+import { beforeEach, test } from "node:test";
+import { Client, entity, step } from "holdfast";
+import { echo, SharedCluster } from "./support/shared-cluster.ts";
+
+const cluster = await SharedCluster.start();
+const logged = () => cluster.records.map((record) => record.message).join("\n");
+
+beforeEach(() => {
+  cluster.records.length = 0;
+});
+
+const account = entity("account", {
+  state: () => ({ cents: 0 }),
+  handlers: {
+    async deposit(_cx, state, cents: number) {
+      state.cents += cents;
+    },
+  },
+});
+
+test("a step that sends a request needs an ID", async () => {
+  const pay = step("pay", async (hasId: boolean, attempt) => {
+    const id = hasId ? attempt.idempotencyKey : undefined;
+    await new Client().entity(account, "ada").request(account.handlers.deposit, 60, { id });
+  });
+  await cluster.outputOf((cx) => cx.step(pay, true), { workflows: [account], steps: [pay] });
+  await cluster.holdfast.entity(account, "ada").request(account.handlers.deposit, 1);
+  assert.doesNotMatch(logged(), /without an ID/);
+
+  await cluster.outputOf((cx) => cx.step(pay, false), { steps: [pay] });
+  assert.match(logged(), /step pay sends request deposit without an ID at .*warnings\.test\.ts:\d+/);
+});
+
+for (const [what, reads, state, warns] of [
+  ["reads its state gets no warning", true, 1, false],
+  ["has no state gets no warning", false, null, false],
+  ["does not read its state gets a warning", false, 1, true],
+] as const) {
+  test(`a workflow that folds and ${what}`, async () => {
+    const run = await cluster.run(async (cx) => {
+      if (reads) cx.folded();
+      await cx.sleep("10s");
+      return cx.fold(state);
+    });
+    await cluster.holdfast.advance("15s");
+    await run.terminate();
+    assert.equal(/folds at .*warnings\.test\.ts:\d+, but has not called cx.folded/.test(logged()), warns);
+  });
+}
+
+test("a key name stands for one input", async () => {
+  await cluster.outputOf(async (cx) => {
+    for (const cents of [100, 200]) await cx.step(echo, cents, { keyName: "rent" });
+  });
+  assert.match(logged(), /step echo has one key name for different inputs/);
+});
