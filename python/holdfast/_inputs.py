@@ -36,7 +36,7 @@ class Undo(Generic[In, Out]):
 
 @dataclass(frozen=True)
 class Probe(Generic[In]):
-    """The input of a probe, which is a step that looks for the effect of a step whose worker has died.
+    """The input of a probe, which is a step that looks for the effect of another step before that is repeated.
 
     Attributes:
         input: The input of that step.

@@ -51,9 +51,7 @@ const SEND_INVOICE: Step<u64, String> = Step::new("send-invoice");
 const FIND_INVOICE: Step<Probe<u64>, Found<String>> = Step::new("find-invoice");
 
 async fn send_invoice(cx: StepCx, cents: u64) -> StepResult<String> {
-    let (billing, reference) = (cx.app::<Billing>(), cx.idempotency_key());
-    let number = billing.find(reference); // an earlier attempt may have sent it, and then failed
-    Ok(number.unwrap_or_else(|| billing.send(cents, reference)))
+    Ok(cx.app::<Billing>().send(cents, cx.idempotency_key())) // the key is the reference
 }
 
 async fn find_invoice(cx: StepCx, probe: Probe<u64>) -> StepResult<Found<String>> {
@@ -146,9 +144,6 @@ mod tests {
         cluster
             .spawn(billing_worker(&client, Billing::default()))
             .await;
-        cluster.mock(SEND_INVOICE, async |cx, cents| {
-            Ok(cx.app::<Billing>().send(cents, cx.idempotency_key()))
-        });
         cluster.crash_worker_after(SEND_INVOICE);
         let number = client.start(BILL, "bill-1", 42).result().await;
         assert_eq!(number.unwrap(), "invoice-1");

@@ -100,9 +100,7 @@ async def restock(cx: hf.Cx, units: int) -> None:
 
 @hf.step
 def send_invoice(cents: int, attempt: hf.Attempt) -> str:
-    reference = attempt.idempotency_key
-    number = billing.find(reference)  # an earlier attempt may have sent it, and then failed
-    return number or billing.send(cents, reference)
+    return billing.send(cents, reference=attempt.idempotency_key)
 
 
 @hf.step

@@ -36,11 +36,12 @@ def test_each_unit_is_reserved_once_under_its_own_key(holdfast: Cluster) -> None
     assert list(guide.warehouse.effects.values()) == ["chair"] * 3
 
 
-def test_an_invoice_that_the_probe_finds_needs_no_second_attempt(holdfast: Cluster) -> None:
-    holdfast.crash_worker_after(guide.send_invoice)
+@pytest.mark.parametrize("fault", ["crash_worker_after", "fail_after"])
+def test_an_invoice_that_the_probe_finds_needs_no_second_attempt(holdfast: Cluster, fault: str) -> None:
+    getattr(holdfast, fault)(guide.send_invoice)
     with patch.object(guide.billing, "find", wraps=guide.billing.find) as find:
         assert holdfast.start(guide.bill, "bill-1", 42).result() == "invoice-1"
-    assert (len(guide.billing.references), find.call_count) == (1, 2)
+    assert (len(guide.billing.references), find.call_count) == (1, 1)
 
 
 def test_a_transfer_waits_for_a_person_after_a_crash(holdfast: Cluster) -> None:

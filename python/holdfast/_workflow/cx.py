@@ -135,7 +135,7 @@ class Cx:
             *more_inputs: Its other inputs, if it has several.
             undo: A step that reverses the effect if the run fails, is cancelled or times out. It gets an `Undo`. If you
                 catch the failure of a step that may have happened, call `Cx.undo_to` to take it back.
-            reconcile: A step that looks for the effect if the worker dies during an attempt. It gets a `Probe`, and
+            reconcile: A step that looks for the effect after a failed or lost attempt. It gets a `Probe`, and
                 returns a `Found`.
             key_name: A name from your data, such as the number of a bill. The same run ID, step and name give the same
                 idempotency key, also after a restore, and in a retry or a restart. The key is new after an undo, and

@@ -8,6 +8,7 @@ import * as guide from "./effects.ts";
 
 async function serveGuide(t: TestContext): Promise<TestCluster> {
   guide.bank.reset();
+  guide.billing.references.length = 0;
   const holdfast = await testCluster(t);
   await holdfast.serve({ workflows: guide, steps: guide });
   return holdfast;
@@ -35,14 +36,16 @@ test("each unit is reserved once under its own key", async (t) => {
   assert.deepEqual([...guide.warehouse.effects.values()], ["chair", "chair", "chair"]);
 });
 
-test("an invoice that the probe finds needs no second attempt", async (t) => {
-  const holdfast = await serveGuide(t);
-  const find = t.mock.method(guide.billing, "find");
-  await holdfast.crashWorkerAfter(guide.sendInvoice);
-  const run = await holdfast.start(guide.bill, "bill-1", 42);
-  assert.equal(await run.result(), "invoice-1");
-  assert.deepEqual([guide.billing.references.length, find.mock.callCount()], [1, 2]);
-});
+for (const fault of ["crashWorkerAfter", "failAfter"] as const) {
+  test(`an invoice that the probe finds needs no second attempt (${fault})`, async (t) => {
+    const holdfast = await serveGuide(t);
+    const find = t.mock.method(guide.billing, "find");
+    await holdfast[fault](guide.sendInvoice);
+    const run = await holdfast.start(guide.bill, "bill-1", 42);
+    assert.equal(await run.result(), "invoice-1");
+    assert.deepEqual([guide.billing.references.length, find.mock.callCount()], [1, 1]);
+  });
+}
 
 test("a transfer waits for a person after a crash", async (t) => {
   const holdfast = await serveGuide(t);

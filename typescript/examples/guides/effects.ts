@@ -94,9 +94,7 @@ export const restock = workflow("restock", async (cx, units: number) => {
 });
 
 export const sendInvoice = step("send-invoice", async (cents: number, attempt) => {
-  const reference = attempt.idempotencyKey;
-  const number = await billing.find(reference); // an earlier attempt may have sent it, and then failed
-  return number ?? (await billing.send(cents, reference));
+  return await billing.send(cents, attempt.idempotencyKey); // the key is the reference
 });
 
 export const findInvoice = probe("find-invoice", sendInvoice, async ({ key }) => {

@@ -15,7 +15,7 @@ export interface Undo<In, Out = unknown> {
   readonly key: string;
 }
 
-/** The input of a probe, which is a step that looks for the effect of a step whose worker has died. */
+/** The input of a probe, which is a step that looks for the effect of another step before that is repeated. */
 export interface Probe<In> {
   /** The input of that step. */
   readonly input: In;

@@ -61,7 +61,7 @@ export interface CallOptions<In, Out> extends StepOptions {
    * failure of a step that may have happened, call {@link Cx.undoTo} to take it back.
    */
   undo?: Step<Undo<In, Out>, unknown> | undefined;
-  /** A step that looks for the effect if the worker dies during an attempt. See {@link probe}. */
+  /** A step that looks for the effect after a failed or lost attempt. See {@link probe}. */
   reconcile?: Step<Probe<In>, Found<Out>> | undefined;
   /**
    * Names the idempotency key after your own data, such as the number of a bill. The same run ID, step and name give the
