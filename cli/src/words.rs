@@ -1,8 +1,10 @@
 //! Words for statuses, states and counts, the same as in the console.
 
+use std::time::SystemTime;
+
 use holdfast::{Status, wire};
 
-use crate::{json, output::one_line};
+use crate::{json, output::one_line, time};
 
 /// Writes a status, such as `waiting` or `timed out`.
 pub fn status(status: Status) -> String {
@@ -38,6 +40,16 @@ pub fn state(state: &str) -> &str {
     }
 }
 
+/// The state that a node has sent, or `overdue` for an attempt that runs past its timeout.
+pub fn state_of(open: &wire::OpenStep) -> &str {
+    let has_passed = (1..time::to_unix_ms(SystemTime::now())).contains(&open.due_unix_ms);
+    if open.state == "leased" && has_passed {
+        "overdue"
+    } else {
+        &open.state
+    }
+}
+
 /// The state of a step or an undo with its attempts: `retry backoff, attempt 3: 503`.
 pub fn attempts(state: &str, attempt: u32, last_error: &str) -> String {
     let attempt = if attempt > 1 {
@@ -52,7 +64,7 @@ pub fn attempts(state: &str, attempt: u32, last_error: &str) -> String {
 pub fn open(open: &wire::OpenStep) -> String {
     let Some(items) = &open.items else {
         return reply_of(&open.target_run_id)
-            .unwrap_or_else(|| attempts(&open.state, open.attempt, &open.last_error));
+            .unwrap_or_else(|| attempts(state_of(open), open.attempt, &open.last_error));
     };
     let (done, all, in_flight) = (items.done, items.all, items.in_flight);
     let failed = match items.failed {

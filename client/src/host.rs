@@ -20,6 +20,7 @@ pub(crate) mod guest_types;
 mod messages;
 mod output;
 pub(crate) mod pipe;
+mod processes;
 mod requests;
 mod schedules;
 pub(crate) mod steps;
@@ -65,12 +66,19 @@ use crate::{
 use error::{Answer, CallError, Kind, answer};
 use messages::HostCall;
 use pipe::{Channel, Pipe};
+use processes::Processes;
 use steps::Attempts;
 use values::With;
 
 /// The versions of the protocol that this host speaks.
 const PROTOCOLS: [u32; 2] = [1, 2];
-const FEATURES: [Feature; 3] = [Feature::LookAhead, Feature::ShuttingDown, Feature::Watchdog];
+const FEATURES: [Feature; 5] = [
+    Feature::LookAhead,
+    Feature::ShuttingDown,
+    Feature::Watchdog,
+    Feature::Overdue,
+    Feature::Processes,
+];
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// How often the host checks that its guest exists, and which leases to renew. A fork of the guest may keep the pipe open.
 const CHECK_GUEST_EVERY: Duration = Duration::from_millis(100);
@@ -82,6 +90,7 @@ pub(crate) struct Host {
     protocol: OnceLock<u32>,
     features: OnceLock<Vec<Feature>>,
     attempts: Attempts,
+    processes: Arc<Processes>,
     pub(crate) functions: Functions,
     /// Ends the calls of the guest that are not answered yet, by their ids.
     open_calls: Mutex<HashMap<u64, CancellationToken>>,
@@ -111,6 +120,10 @@ pub(crate) enum Feature {
     ShuttingDown,
     /// The guest may open a second channel, which gets pings and the calls about leases.
     Watchdog,
+    /// A worker may have `if_stuck`.
+    Overdue,
+    /// The host ends processes, with calls and as a command.
+    Processes,
 }
 
 #[derive(Deserialize)]
@@ -154,6 +167,16 @@ enum Call {
         attempt: u64,
         call: steps::Call,
     },
+    /// An attempt has started a child process.
+    StartedProcess {
+        attempt: u64,
+        pid: u32,
+    },
+    /// Ends these processes of an attempt, and what they have started.
+    EndProcesses {
+        attempt: u64,
+        pids: Vec<u32>,
+    },
     /// A call that a step makes has the fence of its attempt, and the ID of its run.
     Client {
         call: Box<client::Call>,
@@ -189,7 +212,12 @@ struct Connect {
 /// Serves the guest until it ends.
 #[expect(clippy::print_stderr, reason = "a person has started the program")]
 pub fn main() -> ExitCode {
-    if std::env::args_os().len() > 1 || io::stdin().is_terminal() || io::stdout().is_terminal() {
+    let arguments = std::env::args_os().skip(1);
+    let arguments: Vec<String> = arguments.map(|text| text.display().to_string()).collect();
+    if let Some(code) = processes::execute(&arguments) {
+        exit(code);
+    }
+    if !arguments.is_empty() || io::stdin().is_terminal() || io::stdout().is_terminal() {
         eprintln!(
             "holdfast-host {VERSION}: the package of Holdfast for your language starts this program; it has no options"
         );
@@ -239,6 +267,7 @@ impl Host {
             protocol: OnceLock::new(),
             features: OnceLock::new(),
             attempts: Attempts::default(),
+            processes: Processes::of(parent_id()),
             functions: Functions::default(),
             open_calls: Mutex::default(),
             codec_runtime: OnceLock::new(),
@@ -347,6 +376,16 @@ impl Host {
             Call::Abandon { id } => {
                 let open_calls = self.open_calls.lock();
                 answer(open_calls.get(&id).map(CancellationToken::cancel))
+            }
+            Call::StartedProcess { attempt, pid } => {
+                if self.attempts.cx_of(attempt).is_some() {
+                    self.processes.add(attempt, pid);
+                }
+                answer(())
+            }
+            Call::EndProcesses { attempt, pids } => {
+                self.processes.end(attempt, pids).await;
+                answer(())
             }
             Call::Attempt { attempt, call } => self.attempts.perform(attempt, call).await,
             Call::Client {

@@ -49,8 +49,11 @@ pub(crate) const CORRECTS_CREDIT: u32 = 7;
 /// From this version on, handlers start workflows with their commits, and workers check stored values.
 pub(crate) const STARTS_WITH_COMMIT: u32 = 8;
 
+/// From this version on, an attempt keeps its lease after its timeout, unless its worker gives it up.
+pub(crate) const KEEPS_OVERDUE_LEASES: u32 = 9;
+
 /// The versions that this SDK supports. The node chooses one of them for each work stream.
-pub(crate) const SUPPORTED: RangeInclusive<u32> = FIRST..=STARTS_WITH_COMMIT;
+pub(crate) const SUPPORTED: RangeInclusive<u32> = FIRST..=KEEPS_OVERDUE_LEASES;
 
 /// The version that each partition uses.
 #[derive(Debug, Default)]

@@ -218,7 +218,7 @@ class OpenStep(Resource):
         state: Such as "scheduled", "leased", "backoff" or "held" for a step, or "timer", "wait", "receive" or
             "map". A request to another run is "sent".
         attempt: The number of attempts so far.
-        due: When the next attempt starts, the timer fires or the wait times out.
+        due: When the next attempt starts, the timer fires, or the wait or the running attempt times out.
         item_counts: The progress of a map. Its key in the dictionary is "items".
         saved: The value that the step has saved with `Attempt.save`.
         schema: The JSON Schema of the answer to a wait, if it is known.

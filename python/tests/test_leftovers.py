@@ -1,6 +1,9 @@
 """Nothing that a failed attempt leaves in a thread or a process reaches the next one."""
 
 import asyncio
+import os
+import signal
+import subprocess
 import threading
 from pathlib import Path
 from typing import Any
@@ -11,7 +14,7 @@ from sqlalchemy.orm import scoped_session, sessionmaker
 
 import holdfast as hf
 from holdfast.testing import Cluster
-from support import PATIENCE_S, Node, output_of
+from support import PATIENCE_S, Node, output_of, until
 
 
 @pytest.mark.parametrize("is_async", [False, True])
@@ -68,12 +71,30 @@ def hold():
         fcntl.flock(file, fcntl.LOCK_EX)
         time.sleep(2)
 
-@hf.step(timeout=1)
+def wait_and_kill(attempt):
+    shell = subprocess.Popen(SHELL, shell=True)
+    try:
+        attempt.sleep(600)
+    finally:
+        shell.kill()
+
+@hf.step(retry=hf.Retry(delay=0.01))
 async def work(how: str, attempt: hf.Attempt) -> bool:
     if attempt.number > 1:
         return LOCK.exists() and subprocess.run(["flock", "--wait", "0.2", LOCK, "true"]).returncode == 0
     if how == "subprocess":
         await (await asyncio.create_subprocess_shell(SHELL)).wait()
+    elif how == "finally":
+        shell = await asyncio.create_subprocess_shell(SHELL)
+        try:
+            await shell.wait()
+        finally:
+            shell.kill()
+            await shell.wait()
+    elif how == "popen":
+        await asyncio.to_thread(wait_and_kill, attempt)
+    elif how == "own-timeout":
+        await asyncio.to_thread(subprocess.run, SHELL, shell=True, timeout=2)
     elif how == "anyio":
         await anyio.to_thread.run_sync(hold)
     elif how == "pool":
@@ -82,7 +103,7 @@ async def work(how: str, attempt: hf.Attempt) -> bool:
 
 @hf.workflow
 async def job(cx: hf.Cx, how: str) -> bool:
-    return await cx.step(work, how)
+    return await cx.step(work, how, timeout=1 if how != "own-timeout" and "NO_TIMEOUT" not in os.environ else None)
 
 pool = ProcessPoolExecutor(1, multiprocessing.get_context("fork"))
 pool.submit(int).result()
@@ -90,11 +111,42 @@ hf.serve(job, work, queue="jobs")
 """
 
 
-def test_what_an_attempt_awaits_has_ended_before_the_next_attempt(node: Node) -> None:
-    worker = node.serve(program := node.write(WORKER))
-    for how in ("subprocess", "anyio", "pool"):
+def test_what_an_attempt_awaits_or_has_killed_has_ended_before_the_next_attempt(node: Node) -> None:
+    node.serve(node.write(WORKER))
+    for how in ("subprocess", "finally", "popen", "own-timeout", "anyio", "pool"):
         assert node.run("job", how, how).result(PATIENCE_S), how
-    blocked = node.run("job", "blocking", "blocking")
-    assert worker.exit_code() == 70
-    node.serve(program)
-    assert blocked.result(PATIENCE_S)
+
+
+@pytest.mark.parametrize("how", ["subprocess", "blocking"])
+def test_the_processes_of_an_attempt_end_also_if_its_host_has_died(node: Node, how: str) -> None:
+    worker = node.serve(program := node.write(WORKER), NO_TIMEOUT="yes")
+    run = node.run("job", "job", how)
+    until((node.folder / "lock").exists)
+    os.kill(worker.hosts()[0], signal.SIGKILL)
+    if how == "blocking":
+        assert worker.exit_code() == 70
+        node.serve(program)
+    assert run.result(PATIENCE_S)
+
+
+def test_a_server_that_a_failed_attempt_has_started_lives_on(holdfast: Cluster) -> None:
+    servers: list[subprocess.Popen[bytes]] = []
+
+    @hf.step
+    def use_server() -> bool:
+        if not servers:
+            servers.append(subprocess.Popen(["sleep", "600"]))
+            with subprocess.Popen(["sleep", "600"]) as other:
+                other.kill()
+            raise hf.TryAgain
+        return servers[0].poll() is None
+
+    @hf.workflow
+    async def job(cx: hf.Cx) -> bool:
+        return await cx.step(use_server)
+
+    try:
+        assert output_of(holdfast, job, use_server)
+    finally:
+        servers[0].kill()
+        servers[0].wait()

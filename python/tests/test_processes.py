@@ -117,7 +117,7 @@ def test_an_async_step_that_blocks_the_loop_is_named_and_not_the_step_that_it_ke
     program = node.write("""
         is_waiting = asyncio.Event()
 
-        @hf.step(timeout=1)
+        @hf.step
         async def innocent() -> None:
             is_waiting.set()
             await asyncio.sleep(60)
@@ -135,9 +135,11 @@ def test_an_async_step_that_blocks_the_loop_is_named_and_not_the_step_that_it_ke
     """)
     worker = node.serve(program)
     node.run("order", "run")
-    assert worker.exit_code() == 70
     blocks = f"step guilty of run run blocks the event loop of all async steps at {marked_line(program)}"
-    assert f"holdfast: {blocks}" in worker.log() and f"this worker ends, because {blocks}" in worker.log()
+    worker.wait_for(f"holdfast: {blocks}")
+    os.kill(worker.hosts()[0], signal.SIGKILL)
+    assert worker.exit_code() == 70
+    assert f"this worker ends, because {blocks}" in worker.log()
 
 
 def test_a_step_that_times_out_is_not_repeated_while_its_thread_runs(node: Node) -> None:
@@ -298,7 +300,9 @@ def test_a_fork_ends_at_a_signal_that_comes_right_after_its_start(node: Node) ->
 
 @pytest.mark.parametrize("library", ["asyncio", "uvloop"])
 @pytest.mark.parametrize("prefix", ["program", None])
-def test_a_step_uses_the_default_executor_if_the_program_has_set_one(node: Node, library: str, prefix: str | None) -> None:
+def test_a_step_uses_the_default_executor_if_the_program_has_set_one(
+    node: Node, library: str, prefix: str | None
+) -> None:
     new_loop = pytest.importorskip(library).new_event_loop
 
     @hf.step

@@ -183,6 +183,12 @@ fn explain_open_run<R: ReadRows + ?Sized>(
     run: &Run,
     now: Timestamp,
 ) -> Result<String, Fault> {
+    let is_overdue = |step: &&Step| step.times_out_at().is_some_and(|at| at < now);
+    if matches!(run.mode, Mode::Live)
+        && let Some(step) = run.steps().map(|(_, step)| step).find(is_overdue)
+    {
+        return explain_step(rows, queues, run, step, now);
+    }
     Ok(match &run.mode {
         Mode::Paused {
             reason,
@@ -519,7 +525,14 @@ fn explain_step<R: ReadRows + ?Sized>(
             } else {
                 "step"
             };
-            format!("running {function} {name} on {worker} for {waited} (attempt {attempt})")
+            let running =
+                format!("running {function} {name} on {worker} for {waited} (attempt {attempt})");
+            match overdue_for(step.times_out_at(), now) {
+                Some(late) => format!(
+                    "{running}, overdue for {late}: it has not stopped at its timeout, and no retry begins beside it"
+                ),
+                None => running,
+            }
         }
         AttemptState::Sent(key) => sent::explain(rows, queues, run, *key, now)?,
         AttemptState::Held => with_reason(format!("step {name} is stuck"), error),
@@ -628,12 +641,20 @@ fn describe_state(open: &OpenView, now: Timestamp) -> String {
     match (open.state, due) {
         ("backoff", Some(due)) => format!("attempt {} failed, retrying in {due}", open.attempt),
         ("polling", Some(due)) => format!("polling, the next attempt in {due}"),
-        ("leased", _) => format!("attempt {} running", open.attempt),
+        ("leased", _) => match overdue_for(open.due, now) {
+            Some(late) => format!("attempt {} overdue for {late}", open.attempt),
+            None => format!("attempt {} running", open.attempt),
+        },
         ("timer", Some(due)) => format!("wakes in {due}"),
         ("wait", Some(due)) => format!("waiting, expires in {due}"),
         ("wait", None) => "waiting".to_owned(),
         (state, _) => name_of_state(state).to_owned(),
     }
+}
+
+fn overdue_for(timeout: Option<Timestamp>, now: Timestamp) -> Option<String> {
+    let passed = timeout.filter(|timeout| *timeout < now)?;
+    Some(format_span(now.since(passed)))
 }
 
 /// Says what follows a failed attempt at a step, a probe or an undo. `run` has recorded the failure.

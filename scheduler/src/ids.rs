@@ -73,6 +73,8 @@ impl Protocol {
     pub const COLLECTED_ITEMS: Self = Self(7);
     /// Since this protocol, handlers start workflows with their commits, and workers check stored values.
     pub const STARTS_WITH_COMMIT: Self = Self(8);
+    /// Since this protocol, an attempt keeps its lease after its timeout, unless its worker gives it up.
+    pub const KEEPS_OVERDUE_LEASES: Self = Self(9);
 }
 
 impl Version {

@@ -342,3 +342,5 @@ pub const REFUSED_RETRIES_KEPT: FeatureLevel = RELEASE_0_6_0;
 pub const REPLIES_OF_LOSERS_REPORTED: FeatureLevel = RELEASE_0_6_0;
 /// A probe also runs after a failed attempt, and passes the limits of its step.
 pub const PROBES_AFTER_FAILURES: FeatureLevel = RELEASE_0_6_0;
+/// An attempt keeps its lease and its places after its timeout, if its worker has `Protocol::KEEPS_OVERDUE_LEASES`.
+pub const OVERDUE_LEASES_KEPT: FeatureLevel = RELEASE_0_6_0;

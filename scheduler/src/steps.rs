@@ -28,17 +28,20 @@ pub enum StepFilter {
     Running,
     /// Their last attempt failed, and they are retried.
     Retrying,
-    /// They made no progress for a minute, or for ten minutes in their first attempt.
+    /// They run past their timeout, or made no progress for a minute, or for ten minutes in their first attempt.
     Overdue,
 }
 
 impl StepFilter {
-    fn matches(self, attempts: &Attempts, now: Timestamp) -> bool {
+    fn matches(self, attempts: &Attempts, times_out_at: Option<Timestamp>, now: Timestamp) -> bool {
         match self {
             Self::All => true,
             Self::Running => attempts.lease().is_some(),
             Self::Retrying => !attempts.last_error.is_empty() && !attempts.is_held(),
-            Self::Overdue => time_without_progress(attempts, now).is_some_and(|t| t >= OVERDUE),
+            Self::Overdue => {
+                times_out_at.is_some_and(|at| at < now)
+                    || time_without_progress(attempts, now).is_some_and(|t| t >= OVERDUE)
+            }
         }
     }
 }
@@ -101,7 +104,7 @@ pub fn list<R: ReadRows + ?Sized>(
         let Row::Run(run) = row else { return false };
         checked += 1;
         let listed_before = after.as_ref().filter(|(id, _)| *id == run.id);
-        for step in steps_of(&run, |attempts| filter.matches(attempts, now)) {
+        for step in steps_of(&run, filter, now) {
             if listed_before.is_some_and(|(_, last)| step.open.operation <= *last) {
                 continue;
             }
@@ -127,7 +130,7 @@ pub fn list<R: ReadRows + ?Sized>(
 }
 
 /// The matching steps and undos of a run, sorted by operation.
-fn steps_of(run: &Run, matches: impl Fn(&Attempts) -> bool) -> Vec<StepView> {
+fn steps_of(run: &Run, filter: StepFilter, now: Timestamp) -> Vec<StepView> {
     let view = |attempts: &Attempts, open: OpenView, undoes| StepView {
         run: run.id.clone(),
         workflow: run.workflow.clone(),
@@ -140,13 +143,13 @@ fn steps_of(run: &Run, matches: impl Fn(&Attempts) -> bool) -> Vec<StepView> {
     };
     let steps = run
         .steps()
-        .filter(|(_, step)| matches(&step.attempts))
+        .filter(|(_, step)| filter.matches(&step.attempts, step.times_out_at(), now))
         .map(|(operation, step)| view(&step.attempts, views::open_step(operation, step), None));
     let undos = run.undos.iter().filter_map(|undo| {
         let attempts = undo
             .attempts
             .as_ref()
-            .filter(|attempts| matches(attempts))?;
+            .filter(|attempts| filter.matches(attempts, None, now))?;
         let open = views::open_undo(undo, attempts);
         Some(view(attempts, open, Some(undo.step.clone())))
     });

@@ -14,13 +14,13 @@ export const realProcess = realGlobal.process;
 export const { setImmediate, setTimeout, clearTimeout, setInterval, clearInterval } = timers;
 
 /** Jest gives an import the mock of a module. A later copy of this package would also get the wrappers of the guard. */
-export const { spawn, writeSync } = shared("realFunctions", findRealFunctions, realGlobal);
+export const { spawn, spawnSync, writeSync } = shared("realFunctions", findRealFunctions, realGlobal);
 
 function findRealFunctions() {
   // Older versions of Deno and Bun lack `getBuiltinModule`.
-  const { spawn } = realProcess.getBuiltinModule?.("node:child_process") ?? childProcess;
+  const { spawn, spawnSync } = realProcess.getBuiltinModule?.("node:child_process") ?? childProcess;
   const { writeSync } = realProcess.getBuiltinModule?.("node:fs") ?? fs;
-  return { spawn, writeSync };
+  return { spawn, spawnSync, writeSync };
 }
 
 const hrtime = realProcess.hrtime.bigint;

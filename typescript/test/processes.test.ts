@@ -156,18 +156,47 @@ describe("a worker", { concurrency: 3 }, () => {
     assert.doesNotMatch(worker.output, /debugger/);
   });
 
-  test("names the step that blocks, and not only the one that it keeps from stopping", async (t) => {
+  test("names the step that blocks the others when their leases end", async (t) => {
     const worker = await WorkerProgram.start(t);
     await worker.run("blocks");
+    await worker.printed(/blocks the event loop/);
+    process.kill(worker.host, "SIGKILL");
     assert.equal(await worker.ended, 70);
-    assertNames(worker.output, "step gated .* did not stop .*; step blocks of run \\S+ blocks .* at PLACE", "for (;;)");
+    assertNames(worker.output, "did not stop .*; step blocks of run \\S+ blocks .* at PLACE", "for (;;)");
   });
 
-  test("kills itself if a step outlasts its lease in execSync", async (t) => {
+  for (const [scenario, end, words, line] of [
+    ["waits in execSync", "SIGKILL", "waits in execSync at PLACE", "execSync(SCRIPT"],
+    ["ignores the signal", 70, "it begins at PLACE", 'step("converts"'],
+  ] as const) {
+    test(`ends with all its processes if a step ${scenario} beyond its lease`, async (t) => {
+      const worker = await WorkerProgram.start(t);
+      const run = await worker.run(scenario);
+      await until(() => existsSync(join(node.folder, `${worker.queue}.lock`)));
+      process.kill(worker.host, "SIGKILL");
+      assert.equal(await worker.ended, end);
+      assertNames(worker.output, `did not stop .* ${words}`, line);
+      new WorkerProgram(t, worker.queue);
+      assert.equal(await run.result(), true);
+    });
+  }
+
+  test("ends the script of a shell that a step has killed, before the next attempt", async (t) => {
     const worker = await WorkerProgram.start(t);
-    await worker.run("executes");
-    assert.equal(await worker.ended, "SIGKILL");
-    assertNames(worker.output, "did not stop .* waits in execSync at PLACE", "execSync(");
+    assert.equal(await (await worker.run("kills its shell")).result(), true);
+  });
+
+  test("keeps the lease of an overdue attempt, names it, and retries it once it has returned", async (t) => {
+    const worker = await WorkerProgram.start(t);
+    const run = await worker.run("late");
+    await until(async () => /\(attempt 1\), overdue for ([7-9]|\d\d) s/.test((await run.explain()).sentence));
+    assertNames(
+      worker.output,
+      "step late of run \\S+ was told to stop, and goes on; it begins at PLACE",
+      'step("late"',
+    );
+    worker.openGate();
+    assert.equal(await run.result(), 2);
   });
 
   test("may go on beside a step that does not stop", async (t) => {

@@ -107,7 +107,7 @@ pub struct StateFilter {
     /// Only steps that failed and will be retried
     #[arg(long)]
     retrying: bool,
-    /// Only steps without progress for 1 minute, or running for 10 minutes
+    /// Only steps past their timeout, without progress for 1 minute, or running for 10 minutes
     #[arg(long)]
     overdue: bool,
 }
@@ -234,6 +234,7 @@ pub fn print(format: Format, steps: &[wire::StepInfo]) {
 
 fn cells(info: &wire::StepInfo) -> Vec<String> {
     let step = info.step.clone().unwrap_or_default();
+    let state = words::state(words::state_of(&step)).to_owned();
     let name = match (info.undoes.as_str(), info.item) {
         ("", None) => step.name,
         ("", Some(item)) => format!("{}, item {item}", step.name),
@@ -243,7 +244,7 @@ fn cells(info: &wire::StepInfo) -> Vec<String> {
         info.run_id.clone(),
         name,
         format!("#{}", step.entry),
-        words::state(&step.state).to_owned(),
+        state,
         time::display_or_dash(info.since_unix_ms),
         step.attempt.to_string(),
         info.worker.clone(),

@@ -31,7 +31,7 @@ const RENEW_EVERY: Duration = Duration::from_millis(200);
 /// The longest time that the guest is promised. It has to notice soon if this process is frozen.
 const LEASE_MAX: Duration = Duration::from_secs(60);
 
-/// The time that a guest has to end itself before a node ends the lease of an attempt that has timed out.
+/// The time that a guest has to end itself before the lease of an overdue attempt ends, if that is not kept.
 const TIME_TO_EXIT: Duration = Duration::from_secs(1);
 /// Nodes keep no more of a traceback.
 const TRACEBACK_BYTES_MAX: usize = 4 * 1024;
@@ -118,6 +118,7 @@ impl OpenAttempt<'_> {
 impl Drop for OpenAttempt<'_> {
     fn drop(&mut self) {
         self.host.attempts.0.lock().remove(&self.id);
+        self.host.processes.forget(self.id);
         if !self.is_answered {
             self.stop();
         }
@@ -161,6 +162,7 @@ impl Host {
         self.pipe.call(id, &call, on_answer);
         let stop = async {
             cx.cancelled().await;
+            self.processes.look_before_stop(id).await;
             open.stop();
         };
         let shutdown = self.announce_shutdown(id, &cx);
@@ -249,7 +251,11 @@ async fn emit(cx: &StepCx, stream: &str, pieces: &[Payload]) -> StepResult<()> {
 }
 
 impl Attempts {
-    fn cx_of(&self, attempt: u64) -> Option<StepCx> {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.lock().is_empty()
+    }
+
+    pub(super) fn cx_of(&self, attempt: u64) -> Option<StepCx> {
         Some(self.0.lock().get(&attempt)?.cx.clone())
     }
 

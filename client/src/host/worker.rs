@@ -21,6 +21,7 @@ use super::{
     error::{Answer, CallError, answer},
     messages::{HostCall, Pong},
     pipe::Channel,
+    processes,
     steps::Body,
     values::{Ms, With},
 };
@@ -28,11 +29,12 @@ use crate::{
     cx::{StepBody, encode_output, guest},
     time::millis,
     wire,
-    worker::{CreateStepBody, LimitSpec, Worker},
+    worker::{CreateStepBody, LimitSpec, Stuck, Worker},
 };
 
 const PING_EVERY: Duration = Duration::from_millis(500);
 const STALLED_AFTER: Duration = Duration::from_secs(5);
+const EXITS_WITHIN: Duration = Duration::from_secs(1);
 const FROZEN_AFTER: Duration = Duration::from_secs(60);
 
 #[derive(Deserialize)]
@@ -55,6 +57,16 @@ pub(super) struct Spec {
     capacity: Option<std::num::NonZeroUsize>,
     grace_ms: Option<Ms>,
     frozen_after_ms: Option<Ms>,
+    if_stuck: Option<IfStuck>,
+}
+
+/// What the guest does if an attempt outlasts its lease.
+#[derive(Clone, Copy, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case")]
+enum IfStuck {
+    Exit,
+    GoOn,
 }
 
 #[derive(Deserialize)]
@@ -124,6 +136,7 @@ impl Host {
         let notice = HostCall::Registered {
             worker: spec.worker,
         };
+        let exits_if_stuck = matches!(spec.if_stuck, Some(IfStuck::Exit));
         let worker = self.worker(spec)?;
         let (registered, is_stalled) = (worker.registered(), worker.stalled_flag());
         let announce = async {
@@ -133,18 +146,43 @@ impl Host {
             }
             std::future::pending().await
         };
-        tokio::select! {
+        let served = tokio::select! {
             never = announce => never,
-            served = worker.run_until(self.leaving.cancelled()) => answer(served?),
+            served = worker.run_until(self.leaving.cancelled()) => served,
             // The heartbeats of this process would keep leases on work that does not continue.
             () = self.guest_frozen(frozen_after, &is_stalled) => std::process::exit(1),
+        };
+        if served.is_err() && exits_if_stuck {
+            self.end_guest_if_stuck().await;
+        }
+        answer(served?)
+    }
+
+    /// The leases have ended, so a guest with an attempt is about to end itself. One whose interpreter is held by a call
+    /// into C cannot.
+    async fn end_guest_if_stuck(&self) {
+        if self.attempts.is_empty() {
+            return;
+        }
+        tokio::time::sleep(EXITS_WITHIN).await;
+        if !self.attempts.is_empty() {
+            let why = "holdfast: this worker is killed, because a step has outlasted its lease, and keeps it from exiting\n";
+            holdfast_proto::stderr::write(why.as_bytes());
+            holdfast_proto::stderr::flush();
+            processes::end_guest(self.processes.guest);
         }
     }
 
     pub(super) fn worker(self: &Arc<Self>, spec: Spec) -> Result<Worker, CallError> {
         let number = spec.worker;
+        let stuck = match spec.if_stuck {
+            Some(IfStuck::Exit) => Stuck::Exit,
+            // A guest before release 0.6.0 does not say whether a stuck attempt would ever end.
+            Some(IfStuck::GoOn) | None => Stuck::GoOn,
+        };
         let worker = Worker::new(self.client()?, &spec.queue)
             .of_guest(spec.sdk)
+            .if_stuck(stuck)
             .with(spec.name.as_deref(), Worker::name)
             .with(spec.slots, Worker::slots)
             .with(spec.capacity.map(usize::from), Worker::capacity)

@@ -233,6 +233,12 @@ impl State {
                     self.change_quietly(ClientCommand::Progress(progress));
                 }
             }
+            FromWorker::Abandon(attempt) => {
+                self.lead(Input::AttemptGivenUp(
+                    session,
+                    Fence::from_wire(attempt.fence),
+                ));
+            }
             FromWorker::Return(leases) => self.take_back(session, leases)?,
             FromWorker::NeedJournal(drive) => {
                 let (run, fence) = (wire::run_id(&drive.run)?, Fence::from_wire(drive.fence));

@@ -3,6 +3,8 @@
 //! Invariant: at most one attempt starts under each fence of a partition. If a node has assigned the attempt, its fence
 //! is remembered until the node has answered the report, because the node may assign the attempt again until then.
 
+pub(super) mod overdue;
+
 use std::{
     any::Any,
     collections::{HashMap, hash_map::Entry},
@@ -49,9 +51,7 @@ use crate::{
     step_cx::{App, Attempt, StepCx},
     time::millis,
 };
-
-/// Nodes end the lease of an attempt at least this long after its timeout.
-const LEASE_AFTER_TIMEOUT: Duration = Duration::from_secs(5);
+use overdue::Timeout;
 
 /// The partition and the fence of an attempt.
 type Lease = (u32, u64);
@@ -67,9 +67,18 @@ struct ActiveAttempt {
     is_emitting_rest: bool,
     /// The node has asked to confirm its end.
     is_end_awaited: bool,
-    /// When the node ends the lease, even if heartbeats continue. None: the attempt has no timeout.
-    lease_ends_at: Option<Instant>,
+    timeout: Option<Timeout>,
     stop: CancellationToken,
+}
+
+impl ActiveAttempt {
+    fn is_working(&self) -> bool {
+        !self.has_ended && !self.is_emitting_rest
+    }
+
+    fn describe(&self, fence: u64) -> String {
+        format!("step {} of run {} (fence {fence})", self.step, self.run)
+    }
 }
 
 struct Shared {
@@ -80,6 +89,7 @@ struct Shared {
     shutdown: CancellationToken,
     /// All attempts were stopped, and no others start.
     is_shut_down: AtomicBool,
+    keeps_overdue_leases: AtomicBool,
     failures: Failures,
     /// The number of attempts whose outcome was not sent yet.
     running: AtomicUsize,
@@ -120,6 +130,7 @@ impl Executor {
             attempts: Mutex::default(),
             shutdown: CancellationToken::new(),
             is_shut_down: AtomicBool::new(false),
+            keeps_overdue_leases: AtomicBool::new(false),
             failures: Failures::default(),
             running: AtomicUsize::new(0),
             last_ended: Notify::new(),
@@ -224,7 +235,7 @@ impl Executor {
             has_ended: false,
             is_emitting_rest: false,
             is_end_awaited: false,
-            lease_ends_at: lease_end_of(&assignment.grant),
+            timeout: self.timeout(assignment.run.partition, &assignment.grant),
             stop: stop.clone(),
         };
         match self.0.attempts.lock().entry(lease) {
@@ -375,7 +386,7 @@ impl Executor {
             #[cfg(feature = "host")]
             usage: assignment.usage,
             #[cfg(feature = "host")]
-            lease_ends_at: lease_end_of(grant),
+            lease_ends_at: self.lease_end_of(assignment),
             app: self.0.app.clone(),
             has_left_out_progress: AtomicBool::new(false),
             has_read_key: AtomicBool::new(false),
@@ -392,6 +403,20 @@ impl Executor {
             lease: self.0.lease_times.watch(assignment.run.partition),
             payloads: self.0.payloads.clone(),
         }))
+    }
+
+    /// When the timeout of an attempt ends its lease, if it does.
+    #[cfg(feature = "host")]
+    fn lease_end_of(&self, assignment: &Assignment) -> Option<Instant> {
+        timeout_of(&assignment.grant)?; // most steps have none, and need no lock
+        let lease = (assignment.run.partition, assignment.grant.fence);
+        self.0
+            .attempts
+            .lock()
+            .get(&lease)?
+            .timeout
+            .as_ref()?
+            .lease_end()
     }
 
     /// Decodes a value that an earlier attempt has recorded, or the step to undo. None: it is empty.
@@ -474,6 +499,14 @@ impl Executor {
         };
         attempt.is_end_awaited = true;
         attempt.stop.cancel();
+        // Its places end with its lease.
+        if attempt
+            .timeout
+            .as_ref()
+            .is_some_and(Timeout::has_ended_lease)
+        {
+            self.send_stopped(partition, fence);
+        }
     }
 
     fn send_stopped(&self, partition: u32, fence: u64) {
@@ -541,32 +574,13 @@ impl Executor {
 
     /// Describes the attempts of a partition that are running.
     pub(super) fn running_attempts(&self, partition: u32) -> Vec<String> {
-        self.describe_attempts(partition, |_| true)
-    }
-
-    /// Describes the running attempts whose leases have ended because of their timeouts.
-    pub(super) fn overdue(&self, partition: u32) -> Vec<String> {
-        let now = Instant::now();
-        self.describe_attempts(partition, |attempt| {
-            attempt.lease_ends_at.is_some_and(|ends_at| ends_at <= now)
-        })
-    }
-
-    fn describe_attempts(
-        &self,
-        partition: u32,
-        is_included: impl Fn(&ActiveAttempt) -> bool,
-    ) -> Vec<String> {
         let attempts = self.0.attempts.lock();
-        let included = attempts.iter().filter(|((in_partition, _), attempt)| {
-            let is_working = !attempt.has_ended && !attempt.is_emitting_rest;
-            *in_partition == partition && is_working && is_included(attempt)
-        });
-        let mut descriptions: Vec<String> = included
-            .map(|((_, fence), attempt)| {
-                let ActiveAttempt { run, step, .. } = attempt;
-                format!("step {step} of run {run} (fence {fence})")
+        let mut descriptions: Vec<String> = attempts
+            .iter()
+            .filter(|((in_partition, _), attempt)| {
+                *in_partition == partition && attempt.is_working()
             })
+            .map(|((_, fence), attempt)| attempt.describe(*fence))
             .collect();
         descriptions.sort();
         descriptions
@@ -591,11 +605,6 @@ impl Executor {
 
 fn timeout_of(grant: &v1::Grant) -> Option<Duration> {
     (grant.timeout_ms > 0).then(|| Duration::from_millis(grant.timeout_ms))
-}
-
-/// When the node ends the lease of an attempt that begins now, because of its timeout.
-fn lease_end_of(grant: &v1::Grant) -> Option<Instant> {
-    Some(Instant::now() + timeout_of(grant)? + LEASE_AFTER_TIMEOUT)
 }
 
 /// The items of a map need no slot, because their workflow limits their number itself.

@@ -6,15 +6,16 @@ use tokio::time::{Instant, MissedTickBehavior, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    executor::Executor,
+    executor::{
+        Executor,
+        overdue::{self, Overdue},
+    },
     lease::{LeaseTime, LeaseTimes, STOP_GRACE},
 };
 use crate::notice;
 
 /// An attempt that does not block its thread has ended this long after its cancellation, even on a busy machine.
 const STOPS_WITHIN: Duration = Duration::from_secs(1);
-/// How often attempts with a lease of their own are checked. An attempt has to be found twice in a row.
-const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// How often the last attempts of a worker that shuts down are checked.
 const CHECK_LAST_EVERY: Duration = Duration::from_millis(50);
 
@@ -24,6 +25,12 @@ pub(super) struct LeaseWatchdog {
     pub(super) partition: u32,
     pub(super) lease_times: LeaseTimes,
     pub(super) executor: Executor,
+    /// A guest names its late attempts and ends its process itself, because it knows their lines.
+    pub(super) is_of_guest: bool,
+    /// Cancel this to shut the worker down, because an attempt is stuck.
+    pub(super) stuck: CancellationToken,
+    /// Cancelled when a thread that no step can block has taken over the shutdown.
+    pub(super) closing: CancellationToken,
     /// Cancelled when the worker has shut down.
     pub(super) closed: CancellationToken,
     /// Called with the attempts that still run when their lease ends.
@@ -45,9 +52,12 @@ impl LeaseWatchdog {
     /// them, and no heartbeat renews their leases any more.
     async fn watch_last_attempts(&self) {
         let time = *self.lease_times.subscribe(self.partition).borrow();
-        let Some(LeaseTime { ends_at, .. }) = time else {
+        let Some(LeaseTime { stop_at, ends_at }) = time else {
             return;
         };
+        // A stuck attempt has had its time, and has to be over before its retry can begin.
+        let is_hopeless = self.stuck.is_cancelled() && !self.is_of_guest;
+        let ends_at = if is_hopeless { stop_at } else { ends_at };
         loop {
             let still_running = self.executor.running_attempts(self.partition);
             if still_running.is_empty() {
@@ -60,23 +70,33 @@ impl LeaseWatchdog {
         }
     }
 
-    /// Looks for attempts that exceeded their own timeout. The node ends their leases although heartbeats continue.
+    /// Looks for attempts that go on after their timeout.
     async fn watch_timeouts(&self) {
-        let mut checks = tokio::time::interval(CHECK_EVERY);
+        let mut checks = tokio::time::interval(overdue::CHECK_EVERY);
         checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut previous = Vec::new();
         loop {
             checks.tick().await;
-            let overdue = self.executor.overdue(self.partition);
-            let still_running: Vec<String> = overdue
-                .iter()
-                .filter(|attempt| previous.contains(*attempt))
-                .cloned()
-                .collect();
-            if !still_running.is_empty() {
-                (self.on_overrun)(still_running);
+            for (attempt, news) in self.executor.check_overdue(self.partition) {
+                self.handle_overdue(attempt, &news);
             }
-            previous = overdue;
+        }
+    }
+
+    fn handle_overdue(&self, attempt: String, news: &Overdue) {
+        match news {
+            Overdue::Late if self.is_of_guest => {}
+            Overdue::Late => notice::warning(&format!(
+                "{attempt} goes on after its timeout, so its retry waits. It blocks its thread: move blocking work into \
+                 tokio::task::spawn_blocking"
+            )),
+            Overdue::Stuck => {
+                notice::problem(&format!(
+                    "{attempt} has not stopped a minute after its timeout, so this worker hands over its other work, and ends"
+                ));
+                self.stuck.cancel();
+            }
+            Overdue::StillStuck if self.closing.is_cancelled() => {}
+            Overdue::StillStuck | Overdue::LeaseEnded => (self.on_overrun)(vec![attempt]),
         }
     }
 

@@ -177,7 +177,7 @@ impl Worker {
         self
     }
 
-    /// Sets what happens if a step blocks its thread until after its lease has ended.
+    /// Sets what happens if a step blocks its thread for a minute after its timeout, or until its lease has ended.
     pub fn if_stuck(mut self, then: Stuck) -> Self {
         self.stuck = then;
         self
@@ -328,7 +328,7 @@ impl Worker {
         self.registry.name = registry::name_of_process(&self.registry.queue, guest);
         self.registry.guest = Some(sdk);
         self.registry.drives_on_loop = !self.client.caller().payloads().has_codec();
-        self.if_stuck(Stuck::GoOn)
+        self
     }
 
     /// While this flag is set, the heartbeats of the worker say that its steps cannot run.
@@ -404,6 +404,7 @@ impl Worker {
         let registered = self.registered().boxed();
         let settings = Settings {
             caller: caller.clone(),
+            may_end_process: self.registry.guest.is_none(),
             registry: self.registry,
             app: self.app,
             grace: self.grace,

@@ -31,7 +31,7 @@ use super::{
     runtime_watchdog,
     shares::Shares,
     stream::{HeldRuns, PartitionStream, PendingSaves},
-    stuck::{Stuck, guard},
+    stuck::{Stuck, end_process, guard},
 };
 use crate::{call::Caller, error::ClientError, notice, step_cx::App};
 
@@ -43,6 +43,7 @@ const RECORDED_WITHIN: Duration = Duration::from_secs(2);
 const DRIVER_ENDS_WITHIN: Duration = Duration::from_secs(1);
 /// A step that was granted before the node learned of the drain has started after this time.
 const LAST_STEP_WITHIN: Duration = Duration::from_millis(500);
+const HAS_SHUT_DOWN: &str = "it has shut down for a step that went on long after its timeout";
 
 /// The settings of a worker, as the program has built them.
 pub(super) struct Settings {
@@ -51,11 +52,14 @@ pub(super) struct Settings {
     pub(super) app: Option<App>,
     pub(super) grace: Duration,
     pub(super) stuck: Stuck,
+    /// False in a test cluster, and in a host, where only the guest can end a step.
+    pub(super) may_end_process: bool,
 }
 
 pub(super) struct RunningWorker {
     parts: Parts,
     grace: Duration,
+    may_end_process: bool,
     stream_thread: std::thread::JoinHandle<()>,
     /// Notified when the driver thread has ended.
     driver_ended: oneshot::Receiver<()>,
@@ -74,6 +78,10 @@ struct Parts {
     shares: Option<Arc<Mutex<Shares>>>,
     /// Cancelled when the worker stops taking new work.
     shutting_down: CancellationToken,
+    /// Cancelled when an attempt has not stopped a minute after its timeout.
+    stuck: CancellationToken,
+    /// Cancelled when the last steps get their grace period.
+    closing: CancellationToken,
     /// Cancelled when nodes have recorded everything that the worker has begun.
     all_recorded: CancellationToken,
     /// Cancelled when the worker has finished its work.
@@ -94,6 +102,9 @@ impl Parts {
             partition,
             lease_times: self.lease_times.clone(),
             executor: self.executor.clone(),
+            is_of_guest: self.registry.guest.is_some(),
+            stuck: self.stuck.clone(),
+            closing: self.closing.clone(),
             closed: self.closed.clone(),
             on_overrun: Arc::clone(on_overrun),
         }
@@ -175,6 +186,9 @@ impl RunningWorker {
         if let Some(capacity) = registry.capacity {
             executor.limit_to(capacity);
         }
+        if settings.stuck == Stuck::Exit {
+            executor.keep_overdue_leases();
+        }
         let shutting_down = CancellationToken::new();
         let (function_watchdog, driver_ended) = driver_thread::start(
             driver_inbox,
@@ -195,16 +209,23 @@ impl RunningWorker {
             lease_times,
             intake: Arc::new(Mutex::new(Intake::new(partitions))),
             shutting_down,
+            stuck: CancellationToken::new(),
+            closing: CancellationToken::new(),
             all_recorded: CancellationToken::new(),
             closed: CancellationToken::new(),
             failure,
         };
-        let on_overrun = settings.stuck.on_overrun();
+        let on_overrun = if settings.may_end_process {
+            settings.stuck.on_overrun()
+        } else {
+            Stuck::GoOn.on_overrun()
+        };
         let stream_thread =
             parts.start_streams(&settings.caller, inboxes, &on_overrun, function_watchdog);
         Self {
             parts,
             grace: settings.grace,
+            may_end_process: settings.may_end_process,
             stream_thread,
             driver_ended,
             failures,
@@ -216,20 +237,29 @@ impl RunningWorker {
         Arc::clone(&self.parts.registry)
     }
 
-    /// Waits until `stop` resolves, the worker is drained or its API key does not permit its work, and then shuts it
-    /// down.
+    /// Waits until `stop` resolves, the worker is drained, an attempt is stuck or the API key does not permit the work,
+    /// and then shuts the worker down.
     pub(super) async fn run_until(
         mut self,
         mut stop: impl Future<Output = ()> + Unpin,
     ) -> Result<(), ClientError> {
+        let mut exits = false;
         let (grace, ended) = tokio::select! {
             () = &mut stop => (self.grace, Ok(())),
             () = self.parts.shutting_down.cancelled() => (self.drain(stop).await, Ok(())),
+            () = self.parts.stuck.cancelled() => {
+                exits = self.may_end_process;
+                (self.grace, Err(ClientError::Unavailable(HAS_SHUT_DOWN.to_owned())))
+            }
             Some(error) = self.failures.recv() => (Duration::ZERO, Err(error)),
         };
         // Steps may block all threads of the program's runtime, whose timers would not fire then.
         let shut_down = move || new_runtime().block_on(self.shut_down(grace));
         drop(tokio::task::spawn_blocking(shut_down).await);
+        if exits {
+            // The attempt has returned at the last moment, but only a supervisor starts this worker again.
+            end_process(&format!("this worker ends, because {HAS_SHUT_DOWN}"));
+        }
         ended
     }
 
@@ -250,6 +280,7 @@ impl RunningWorker {
         tokio::select! {
             () = self.all_steps_ended() => self.grace,
             () = self.parts.registry.drain_timed_out() => Duration::ZERO,
+            () = self.parts.stuck.cancelled() => self.grace,
             () = stop => self.grace,
         }
     }
@@ -276,13 +307,14 @@ impl RunningWorker {
             ..
         } = self;
         let started = Instant::now();
+        parts.closing.cancel();
         parts.shutting_down.cancel();
         let left = match parts.registry.capacity {
             Some(_) => LeftSteps::Parallel,
             None => LeftSteps::Items,
         };
         parts.begin_to_leave(left);
-        drop(tokio::time::timeout(grace, parts.executor.idle()).await);
+        drop(tokio::time::timeout(grace, parts.executor.idle_or_stuck()).await);
         // As long as this worker drives a run, nodes grant it the next steps, and those that it has stopped. Nothing
         // would stop them once this function has returned.
         parts.drivers.send(ToDriver::Leave(LeftSteps::All));

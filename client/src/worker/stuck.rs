@@ -8,17 +8,16 @@ use super::lease_watchdog::OnOverrun;
 use crate::{error, notice};
 
 /// `EX_SOFTWARE`, an internal software error, in the convention of `sysexits`.
-const EXIT_CODE: i32 = 70;
+pub(crate) const EXIT_CODE: i32 = 70;
 
-/// What a worker does if a step blocks its thread until after its lease has ended. Another worker may execute the step
-/// by then.
+/// What a worker does if a step blocks its thread for a minute after its timeout, or until its lease has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stuck {
-    /// Names the step on stderr and ends the process with exit code 70, so that its supervisor restarts it. This is the
-    /// default.
+    /// Hands over its other work if it reaches the cluster, names the step on stderr, and ends the process with exit
+    /// code 70, so that its supervisor restarts it. This is the default.
     Exit,
-    /// Logs an error and continues. Use this only if the receivers of all steps check fences, see
-    /// [`StepCx::fence`](crate::StepCx::fence).
+    /// Logs an error and continues. The retry may begin beside the step, 5 seconds after its timeout. Use this only if
+    /// the receivers of all steps check fences, see [`StepCx::fence`](crate::StepCx::fence).
     GoOn,
 }
 

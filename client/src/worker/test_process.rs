@@ -70,8 +70,8 @@ impl Blueprint {
             registry: self.registry.for_process(process, clock, Box::new(wrap)),
             app: self.app.clone(),
             grace: Duration::ZERO,
-            // The process is that of the test, which has to continue.
-            stuck: Stuck::GoOn,
+            stuck: Stuck::Exit,
+            may_end_process: false, // it is that of the test
         };
         let worker = {
             let _guard = runtime.enter(); // the steps run on this runtime

@@ -2860,7 +2860,7 @@ export interface components {
             attempt: number;
             /**
              * Format: date-time
-             * @description When the next attempt starts, the timer fires or the wait times out.
+             * @description When the next attempt starts, the timer fires, or the wait or the running attempt times out.
              */
             due: string | null;
             /**

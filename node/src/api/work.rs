@@ -442,6 +442,10 @@ impl StreamReader {
             FromWorker::Credit(credit) => self.credit(session, credit).await,
             FromWorker::Report(report) => self.report(report).await?,
             FromWorker::Progress(progress) => self.progress(progress).await,
+            FromWorker::Abandon(attempt) => {
+                let given_up = Heartbeat::GivenUp(session, Fence::from_wire(attempt.fence));
+                drop(self.partition.heartbeats.send(given_up).await); // fails only if the node shuts down
+            }
             FromWorker::Save(save) => self.save(save).await,
             FromWorker::Emit(emit) => self.emit(emit).await,
             FromWorker::Replayed(replayed) => self.partition.replays.complete(replayed),

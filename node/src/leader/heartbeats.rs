@@ -50,7 +50,7 @@ impl LeaderTask {
             Heartbeat::Stream { session, .. } | Heartbeat::Call(session, _) => {
                 self.core.view().has_session(*session)
             }
-            Heartbeat::Attempt(_) | Heartbeat::Probe(_) => true,
+            Heartbeat::Attempt(_) | Heartbeat::GivenUp(..) | Heartbeat::Probe(_) => true,
         }
     }
 
@@ -85,6 +85,9 @@ impl LeaderTask {
                 let _ = reply.send(self.renew(session, 0)); // The caller may have gone.
             }
             Heartbeat::Attempt(fence) => self.note_sign_of_life(Input::AttemptAlive(fence)),
+            Heartbeat::GivenUp(session, fence) => {
+                self.note_sign_of_life(Input::AttemptGivenUp(session, fence))
+            }
             Heartbeat::Probe(sender) => drop(sender),
         }
     }

@@ -32,6 +32,8 @@ pub enum Heartbeat {
     Call(SessionId, oneshot::Sender<bool>),
     /// A heartbeat of an attempt, without progress to record.
     Attempt(Fence),
+    /// A worker gives up an attempt that goes on after its timeout.
+    GivenUp(SessionId, Fence),
     /// Measures how long heartbeats wait. The task drops the sender.
     Probe(oneshot::Sender<()>),
 }

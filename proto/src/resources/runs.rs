@@ -345,7 +345,7 @@ pub struct OpenStep {
     state: String,
     /// Attempts so far.
     attempt: u32,
-    /// When the next attempt starts, the timer fires or the wait times out.
+    /// When the next attempt starts, the timer fires, or the wait or the running attempt times out.
     #[schema(format = DateTime)]
     due: Option<String>,
     last_error: Option<String>,

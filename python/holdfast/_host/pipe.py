@@ -27,7 +27,7 @@ from .answers import Answer, AsyncAnswer, deliver
 from .writer import Writer
 
 PROTOCOL = 2
-FEATURES: list[wire.Feature] = ["look_ahead", "shutting_down"]
+FEATURES: list[wire.Feature] = ["look_ahead", "shutting_down", "overdue", "processes"]
 """The additions to the protocol that this package uses if its host has them."""
 HELLO_WITHIN_S = 20
 # A longer first frame is the text of another program.
@@ -98,6 +98,7 @@ class Pipe:
         except OSError as cause:
             raise HostError(f"the host {self.path} cannot be started: {cause.strerror}") from None
         self.is_open = True
+        self.features: list[wire.Feature] = []
         self.ended = Future[int]()
         """Gets the exit code of the host."""
         self.handlers: dict[str, Handler] = {
@@ -129,7 +130,7 @@ class Pipe:
             host: wire.HostCallHello = self._hello.result(HELLO_WITHIN_S)
             self.version = host["version"]
             if PROTOCOL in host["protocols"]:
-                features = [feature for feature in FEATURES if feature in host.get("features", ())]
+                self.features = features = [feature for feature in FEATURES if feature in host.get("features", ())]
                 self.ask(
                     {"hello": {"protocol": PROTOCOL, "features": features} if features else {"protocol": PROTOCOL}}
                 )

@@ -58,6 +58,7 @@ class Execution:
         self.attempt = attempt
         self.is_async = is_async(replacement) if replacement else step._is_async
         self.overdue_checks = 0
+        self.checks_since_stop = 0
         self.loop: asyncio.AbstractEventLoop | None = None
         """Where its coroutine runs, if it has one."""
         self.loop_thread = 0
@@ -244,10 +245,14 @@ class Execution:
         helpers = self.attempt._note_return()
         if helpers is None:
             return self._answer_after_last_piece(answer)
-        # A step that polls, or has saved the ID of a job, means its process to go on.
-        if error is not None and kind != "not_yet" and not self.attempt._has_saved:
-            helpers.kill_processes()
-        helpers.after_last(partial(self._answer_after_last_piece, answer), has_failed=error is not None)
+        pipe, call = self.attempt._pipe, self.attempt._call
+        finish = partial(self._answer_after_last_piece, answer)
+        if error is not None:
+            finish = partial(helpers.end_killed_processes, pipe, call, finish)
+            # A step that polls, or has saved the ID of a job, means its process to go on.
+            if kind != "not_yet" and not self.attempt._has_saved:
+                helpers.end_abandoned_processes(pipe, call)
+        helpers.after_last(finish, has_failed=error is not None)
 
     def _answer_after_last_piece(self, answer: Frame) -> None:
         if emitter := self.attempt._note_last_piece():

@@ -1,4 +1,4 @@
-"""`Helpers`: the threads and processes that work for an async attempt. Cancelling its task stops none of them."""
+"""`Helpers`: the threads and processes that work for an attempt. Cancelling its task stops none of them."""
 
 import asyncio
 import gc
@@ -8,13 +8,15 @@ import threading
 from collections import deque
 from collections.abc import Callable
 from concurrent.futures import Executor, Future, ThreadPoolExecutor
+from contextlib import suppress
 from functools import partial, update_wrapper
 from importlib import import_module
 from typing import Any
 
 from .._context import current_attempt
+from .._host.pipe import Pipe
 from .._inputs import T
-from .processes import kill_tree
+from .processes import can_end_processes, end_processes, note_process
 from .thread_locals import collect_after
 
 # The threads of a pool end when it is dropped.
@@ -31,6 +33,8 @@ class Helpers:
         self.is_closed = False
         self.threads: set[int] = set()
         self.processes: list[asyncio.SubprocessTransport] = []
+        self.killed: set[int] = set()
+        """The processes that the step has killed itself, which ends none of their descendants."""
         self._lock = threading.Lock()
         self._calls: set[Future[Any]] = set()
         self._on_end: Callable[[], None] | None = None
@@ -63,12 +67,21 @@ class Helpers:
         if on_end:
             on_end()
 
-    def kill_processes(self) -> None:
-        """One whose input is still open may be a server that other attempts use, such as the driver of a browser."""
-        for process in self.processes:
-            input = process.get_pipe_transport(0)
-            if process.get_returncode() is None and (input is None or input.is_closing()):
-                kill_tree(process.get_pid())
+    def end_abandoned_processes(self, pipe: Pipe, attempt: int) -> None:
+        abandoned = [process for process in self.processes if _is_abandoned(process)]
+        if not can_end_processes(pipe):
+            for process in abandoned:
+                with suppress(OSError):
+                    process.kill()
+        elif abandoned:
+            self.add(end_processes(pipe, attempt, [process.get_pid() for process in abandoned]))
+
+    def end_killed_processes(self, pipe: Pipe, attempt: int, on_end: Callable[[], None]) -> None:
+        """Call this after the last thread, which may kill a process as it ends."""
+        pids = self.killed.union(process.get_pid() for process in self.processes if _is_killed(process))
+        if not pids or not can_end_processes(pipe):
+            return on_end()
+        end_processes(pipe, attempt, list(pids)).add_done_callback(lambda _: on_end())
 
     def after_last(self, on_end: Callable[[], None], *, has_failed: bool) -> None:
         """Calls the function now, or when the last call of an executor has ended."""
@@ -88,6 +101,16 @@ class Helpers:
         else:
             _idle_pools.append(pool)
         on_end()
+
+
+def _is_killed(process: asyncio.SubprocessTransport) -> bool:
+    return (process.get_returncode() or 0) < 0
+
+
+def _is_abandoned(process: asyncio.SubprocessTransport) -> bool:
+    """One whose input is still open may be a server that other attempts use, such as the driver of a browser."""
+    input = process.get_pipe_transport(0)
+    return process.get_returncode() is None and (input is None or input.is_closing())
 
 
 def count_helpers_of_attempts(loop: asyncio.AbstractEventLoop) -> None:
@@ -161,6 +184,9 @@ def _has_no_options(executor: Executor) -> bool:
 async def _start_process(original: Any, *args: Any, **options: Any) -> Any:
     transport, protocol = await original(*args, **options)
     if (attempt := current_attempt.get()) and not options.get("start_new_session"):
-        running = [process for process in attempt._helpers.processes if process.get_returncode() is None]
-        attempt._helpers.processes = [*running, transport]
+        note_process(transport.get_pid())  # uvloop does not use `Popen`
+        running_or_killed = [
+            one for one in attempt._helpers.processes if one.get_returncode() is None or _is_killed(one)
+        ]
+        attempt._helpers.processes = [*running_or_killed, transport]
     return transport, protocol

@@ -1,42 +1,64 @@
-"""Kills processes that would work beside the next attempt. Only the /proc of Linux shows the children of a process."""
+"""Tells the host which processes an attempt starts and kills. The host finds and ends what they leave behind."""
 
-import os
 import signal
-from collections.abc import Iterator
+import subprocess
+import sys
+from concurrent.futures import Future
 from contextlib import suppress
-from pathlib import Path
+from functools import cache, wraps
+from threading import Thread
+from typing import Any
+
+from .._context import current_attempt
+from .._host.pipe import Pipe
+
+_ENDING_SIGNALS = {signal.SIGINT, signal.SIGTERM, signal.SIGKILL}
 
 
-def kill_tree(process: int) -> None:
-    _kill(_freeze_tree(process))
+@cache
+def watch_subprocesses() -> None:
+    """The audit event of `Popen` comes before the process has an ID."""
+    start, send_signal = subprocess.Popen.__init__, subprocess.Popen.send_signal
+
+    @wraps(start)
+    def start_and_note(self: Any, *args: Any, **options: Any) -> None:
+        start(self, *args, **options)
+        note_process(self.pid)
+
+    @wraps(send_signal)
+    def note_and_send_signal(self: Any, sig: int) -> None:
+        if sig in _ENDING_SIGNALS and (attempt := current_attempt.get()) and self.poll() is None:
+            attempt._helpers.killed.add(self.pid)
+        send_signal(self, sig)
+
+    subprocess.Popen.__init__ = start_and_note  # type: ignore[method-assign]
+    subprocess.Popen.send_signal = note_and_send_signal  # type: ignore[method-assign]
 
 
-def kill_children() -> None:
-    """Spares the host, which hands the leases back, and what was started in a session of its own to live on."""
-    frozen = []
-    for child, name in _children_of(os.getpid()):
+def can_end_processes(pipe: Pipe) -> bool:
+    return sys.platform == "linux" and "processes" in pipe.features
+
+
+def note_process(pid: int) -> None:
+    attempt = current_attempt.get()
+    if attempt and attempt._pipe.is_open and can_end_processes(attempt._pipe):
+        attempt._pipe.call({"started_process": {"attempt": attempt._call, "pid": pid}})
+
+
+def end_processes(pipe: Pipe, attempt: int, pids: list[int]) -> Future[None]:
+    """Ends processes of an attempt with their descendants. If the host has died, another one does that."""
+    ended = Future[None]()
+
+    def end_without_host() -> None:
         with suppress(OSError):
-            if name != b"holdfast-host" and os.getsid(child) != child:
-                frozen += _freeze_tree(child)
-    _kill(frozen)  # at the last moment, because a step that waits for one of them then continues
+            subprocess.run([pipe.path, "end", *map(str, pids)], stdin=subprocess.DEVNULL, check=False)
+        ended.set_result(None)
 
+    def on_answer(answer: Future[Any]) -> None:
+        if answer.exception():
+            Thread(target=end_without_host, name="holdfast", daemon=True).start()
+        else:
+            ended.set_result(None)
 
-def _freeze_tree(process: int) -> list[int]:
-    """A frozen process starts no further child."""
-    with suppress(OSError):  # it has ended, or belongs to another user
-        os.kill(process, signal.SIGSTOP)
-    return [*(found for child, _ in _children_of(process) for found in _freeze_tree(child)), process]
-
-
-def _kill(processes: list[int]) -> None:
-    for process in processes:
-        with suppress(OSError):
-            os.kill(process, signal.SIGKILL)
-
-
-def _children_of(parent: int) -> Iterator[tuple[int, bytes]]:
-    for folder in Path("/proc").glob("[0-9]*"):
-        with suppress(OSError, IndexError):
-            head, _, fields = (folder / "stat").read_bytes().rpartition(b") ")
-            if int(fields.split()[1]) == parent:
-                yield int(folder.name), head.partition(b"(")[2]
+    pipe.call({"end_processes": {"attempt": attempt, "pids": pids}}).add_done_callback(on_answer)
+    return ended

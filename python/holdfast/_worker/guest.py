@@ -15,13 +15,14 @@ from .._host.pipe import Frame, Pipe
 from .._places import describe
 from .._step.attempt import Attempt
 from .._step.execution import Execution, start_in_loop, start_in_threads
+from .._step.processes import watch_subprocesses
 from .._workflow import guard
 from .._workflow.cx import execute
 from .._workflow.function import Findings, Function
 from .._workflow.handling import handle
 from .registry import Registry
 from .turn_queue import TurnQueue
-from .watchdog import Turn, Watchdog
+from .watchdog import Turn, Watchdog, exiting
 
 WATCHED_RUNS = 20
 """A worker looks for clocks and random numbers in this many runs of each workflow, and requests to each handler."""
@@ -30,6 +31,7 @@ WATCHED_RUNS = 20
 class Guest:
     def __init__(self, pipe: Pipe, *, is_strict: bool = False, exits_if_stuck: bool = False) -> None:
         guard.install()
+        watch_subprocesses()
         name_log_records()
         self.pipe = pipe
         self.registries: list[Registry] = []
@@ -145,7 +147,7 @@ class Guest:
     def _start_work(self) -> None:
         """Waking an event loop is a system call, so the steps that have arrived together share one."""
         self._turns.move_to_pool()  # any that are left wait behind one that blocks
-        while self._unstarted:
+        while self._unstarted and not exiting.is_set():
             loop, executions = self._unstarted.popitem()
             if loop:
                 start_in_loop(loop, executions)

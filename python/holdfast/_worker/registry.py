@@ -38,8 +38,8 @@ class WorkerOptions(TypedDict, total=False):
             step, in its thread or task. Use it for a tracing span, a tenant context or a Sentry scope.
         blocked_after: A workflow function that blocks or computes for this long is quarantined, 10 seconds by default.
         frozen_after: If the program is unresponsive for this long, its runs go to other workers, 60 seconds by default.
-        if_stuck: What happens if a step still runs when its lease ends. With "exit", the default, the program ends with
-            exit code 70. With "go_on", two attempts may overlap.
+        if_stuck: What happens if a step still runs a minute after its timeout, or when its lease ends. With "exit",
+            the default, the program ends with exit code 70. With "go_on", two attempts may overlap.
     """
 
     name: str

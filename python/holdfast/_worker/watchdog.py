@@ -22,7 +22,6 @@ from .._errors import Dropped
 from .._host.pipe import Frame, Pipe
 from .._places import place_of
 from .._step.execution import Execution
-from .._step.processes import kill_children
 from .._step.threads import pause
 from .._workflow import guard
 from .._workflow.function import Function
@@ -39,9 +38,14 @@ CONVERSION_CHECKS_MAX = 3000
 GIL_CHECKS = 3
 STOP_AFTER_CHECKS = 2
 EXIT_AFTER_CHECKS = 4
+LATE_AFTER_CHECKS = 50
 BLOCKED_THREADS_MAX = 32
 EXIT_CODE = 70
 LAST_WORDS_WITHIN_S = 0.5
+HOW_TO_STOP = "call attempt.check() often, and give calls a timeout"
+
+exiting = threading.Event()
+"""Is set when this process is about to end. An attempt that began then would be cut off."""
 
 
 @dataclass(eq=False, slots=True)
@@ -141,6 +145,7 @@ class Watchdog:
             self._check_loops(executions)
             for execution in executions:
                 self._check_lease(execution)
+                self._check_stop(execution)
             self.blocked = {one: _interrupt(one, used) for one, used in self.blocked.items() if one.is_alive()}
 
     def _check_turn(self, turn: Turn, *, is_gil_busy: bool) -> None:
@@ -165,7 +170,7 @@ class Watchdog:
             self.blocked[turn.thread] = 0
             self._pipe.answer(turn.call, turn.failure(f"it {blocked}"))
             if len(self.blocked) >= BLOCKED_THREADS_MAX:
-                _end_process(f"functions block {BLOCKED_THREADS_MAX} threads; that of run {run} {blocked}")
+                self._end_process(f"functions block {BLOCKED_THREADS_MAX} threads; that of run {run} {blocked}")
         elif turn.checks == SLOW_AFTER_CHECKS:
             _write_log(partial(log.warning, "the workflow function of run %s %s", run, blocked))
 
@@ -205,9 +210,30 @@ class Watchdog:
         overdue = f"step {attempt.step} of run {attempt.run_id} did not stop before its lease ended"
         blocker = execution.loop in self._probes and execution.loop and self._blocker_of(execution.loop)
         if blocker:
-            _end_process(f"{blocker}. So {overdue}")
-        advice = "call attempt.check() often, and give calls a timeout"
-        _end_process(f"{overdue}, and may run elsewhere by now; it is at {execution.place()}: {advice}")
+            self._end_process(f"{blocker}. So {overdue}")
+        self._end_process(f"{overdue}, and may run elsewhere by now; it is at {execution.place()}: {HOW_TO_STOP}")
+
+    def _check_stop(self, execution: Execution) -> None:
+        attempt = execution.attempt
+        execution.checks_since_stop += attempt._is_stopped
+        if execution.checks_since_stop != LATE_AFTER_CHECKS:
+            return
+        is_loop_blocked = execution.loop in self._probes and execution.loop and self._blocker_of(execution.loop)
+        if not is_loop_blocked:  # that has a warning of its own
+            late = f"step {attempt.step} of run {attempt.run_id} was told to stop, and goes on at {execution.place()}"
+            _write_log(partial(log.warning, "%s: %s", late, HOW_TO_STOP))
+
+    def _end_process(self, why: str) -> NoReturn:
+        """Nothing else ends a thread. The supervisor of the program starts it again."""
+        exiting.set()
+        _write_log(partial(log.critical, "this worker ends, because %s", why), LAST_WORDS_WITHIN_S)
+        _write_log(logging.shutdown, LAST_WORDS_WITHIN_S)
+        try:
+            if "processes" in self._pipe.features:
+                # This ends all threads at once. The host then kills the children, and exits with the same code.
+                os.execvp(self._pipe.path, [self._pipe.path, "exit"])
+        finally:
+            os._exit(EXIT_CODE)
 
 
 def _wait_for_next_check() -> float:
@@ -233,13 +259,3 @@ def _write_log(write: Callable[[], None], within_s: float = CHECK_EVERY_S) -> No
     except RuntimeError:  # the interpreter shuts down, or has no thread left
         return write()
     writer.join(within_s)
-
-
-def _end_process(why: str) -> NoReturn:
-    """Nothing else ends a thread. The supervisor of the program starts it again."""
-    _write_log(partial(log.critical, "this worker ends, because %s", why), LAST_WORDS_WITHIN_S)
-    _write_log(logging.shutdown, LAST_WORDS_WITHIN_S)
-    try:
-        kill_children()
-    finally:
-        os._exit(EXIT_CODE)

@@ -195,7 +195,10 @@ class Worker:
         pipe.handlers["registered"] = lambda *_: self._is_registered_or_over.set()
         try:
             self._guest = Guest(pipe, exits_if_stuck=self._exits_if_stuck)
-            self._served = pipe.call({"serve": self._guest.add(self._registry)})
+            spec = self._guest.add(self._registry)
+            if "overdue" in pipe.features:
+                spec["if_stuck"] = "exit" if self._exits_if_stuck else "go_on"
+            self._served = pipe.call({"serve": spec})
         except BaseException:
             pipe.kill()
             raise

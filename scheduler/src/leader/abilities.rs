@@ -11,6 +11,7 @@ use crate::{
 pub(super) struct Abilities {
     pub(super) slots: u32,
     pub(super) serves: BTreeSet<Needs>,
+    pub(super) protocol: Protocol,
 }
 
 impl Abilities {
@@ -37,6 +38,10 @@ impl Abilities {
         });
         let mut serves: BTreeSet<Needs> = runs.chain(steps).collect();
         serves.insert(Needs::Session(session));
-        Self { slots, serves }
+        Self {
+            slots,
+            serves,
+            protocol,
+        }
     }
 }

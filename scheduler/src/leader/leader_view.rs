@@ -12,7 +12,7 @@ use std::{
 use crate::{
     effect::{Effect, Needs},
     entry::Work,
-    ids::{Fence, Name, OperationNo, RunId, SessionId},
+    ids::{Fence, Name, OperationNo, Protocol, RunId, SessionId},
     memory_indexes::MemoryIndexes,
     packed_work::ReadyMap,
     time::Timestamp,
@@ -400,8 +400,18 @@ impl LeaderView {
 
     /// Returns the leases that have expired. Each is returned once.
     pub(super) fn take_expired_leases(&mut self, mono: u64) -> Vec<(Work, Fence)> {
+        let keeps_overdue = |session| {
+            let abilities = self.sessions.get(&session);
+            abilities.is_some_and(|worker| worker.protocol >= Protocol::KEEPS_OVERDUE_LEASES)
+        };
         let watch = self.transient.lease_watch.as_mut();
-        watch.map_or_else(Vec::new, |watch| watch.take_expired(mono))
+        watch.map_or_else(Vec::new, |watch| watch.take_expired(mono, keeps_overdue))
+    }
+
+    pub(super) fn give_up_attempt(&mut self, session: SessionId, fence: Fence, mono: u64) {
+        if let Some(watch) = &mut self.transient.lease_watch {
+            watch.give_up(session, fence, mono);
+        }
     }
 
     pub(super) fn next_expiry(&self) -> Option<u64> {

@@ -37,6 +37,8 @@ struct WatchedLease {
     alive_at: u64,
     /// When the timeout of the attempt ends the lease, whatever heartbeats arrive.
     timeout_end: Option<u64>,
+    /// Whether its worker wants the lease to end although the attempt goes on.
+    is_given_up: bool,
     expiry: Option<u64>,
     /// For a driver: whether it executes a local step.
     is_busy: bool,
@@ -102,6 +104,7 @@ impl LeaseWatch {
             lease,
             alive_at: mono,
             timeout_end: None,
+            is_given_up: false,
             expiry: None,
             is_busy: false,
         });
@@ -147,16 +150,42 @@ impl LeaseWatch {
         }
     }
 
+    /// Lets the lease of an overdue attempt expire now.
+    pub(super) fn give_up(&mut self, session: SessionId, fence: Fence, mono: u64) {
+        if let Some(watched) = self.leases.get_mut(&fence)
+            && watched.lease.session == session
+            && watched.lease.timeout.is_some()
+            && !watched.is_given_up
+        {
+            watched.is_given_up = true;
+            watched.timeout_end = Some(mono);
+            set_expiry(&mut self.expiries, watched, mono);
+        }
+    }
+
     /// Returns the leases that have expired. Each is returned once.
-    pub(super) fn take_expired(&mut self, mono: u64) -> Vec<(Work, Fence)> {
+    ///
+    /// `keeps_overdue` is asked only now, because a session gets a newer protocol while it has leases.
+    pub(super) fn take_expired(
+        &mut self,
+        mono: u64,
+        keeps_overdue: impl Fn(SessionId) -> bool,
+    ) -> Vec<(Work, Fence)> {
         let mut expired = Vec::new();
         while let Some((expiry, fence)) = self.expiries.first().copied() {
             if expiry > mono {
                 break;
             }
             self.expiries.pop_first();
-            if let Some(watched) = self.leases.get_mut(&fence) {
-                watched.expiry = None;
+            let Some(watched) = self.leases.get_mut(&fence) else {
+                continue;
+            };
+            watched.expiry = None;
+            let has_timed_out = watched.timeout_end == Some(expiry);
+            if has_timed_out && !watched.is_given_up && keeps_overdue(watched.lease.session) {
+                watched.timeout_end = None;
+                set_expiry(&mut self.expiries, watched, watched.alive_at);
+            } else {
                 expired.push((watched.work.clone(), fence));
             }
         }

@@ -64,6 +64,8 @@ pub enum Input {
     },
     /// An attempt sent a heartbeat without progress.
     AttemptAlive(Fence),
+    /// A worker wants the lease of an overdue attempt to end, although the attempt goes on.
+    AttemptGivenUp(SessionId, Fence),
     /// Messages to or from a worker wait for a large one. Its next heartbeat follows.
     Delayed(SessionId),
     /// Whether the steps of a worker cannot run, for example because its event loop is blocked.

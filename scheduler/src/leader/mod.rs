@@ -234,6 +234,9 @@ impl LeaderCore {
                 steps,
             } => self.handle_poll(session, &held, steps, mono),
             Input::AttemptAlive(fence) => self.view.record_heartbeat(fence, mono),
+            Input::AttemptGivenUp(session, fence) => {
+                self.view.give_up_attempt(session, fence, mono)
+            }
             Input::Stalled {
                 session,
                 is_stalled,

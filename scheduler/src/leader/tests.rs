@@ -543,6 +543,42 @@ fn an_attempt_is_expired_five_seconds_after_its_timeout() {
     assert_eq!(expired_leases(&outputs), [], "proposed once");
 }
 
+/// The worker attaches again, after all nodes were upgraded.
+fn attach_with_overdue_leases(core: &mut LeaderCore) {
+    let mut effect = attached();
+    if let Effect::SessionAttached { protocol, .. } = &mut effect {
+        *protocol = Protocol::KEEPS_OVERDUE_LEASES;
+    }
+    step(core, Input::Effects(vec![effect]), 1_000);
+}
+
+#[test]
+fn an_overdue_attempt_keeps_its_lease_until_its_own_worker_gives_it_up() {
+    let mut core = leader_with_attempt(Some(Millis(3_000)), None);
+    attach_with_overdue_leases(&mut core);
+    let fence = Fence::from_wire(9);
+    for mono in (2_000..99_000).step_by(1_000) {
+        assert_eq!(beat(&mut core, false, mono), []);
+    }
+    let mut give_up = |session| {
+        let input = Input::AttemptGivenUp(session, fence);
+        expired_leases(&step(&mut core, input, 99_000))
+    };
+    assert_eq!(give_up(SessionId(8)), []);
+    assert_eq!(give_up(SESSION), [fence]);
+    assert_eq!(give_up(SESSION), [], "proposed once");
+}
+
+#[test]
+fn an_overdue_attempt_still_needs_its_heartbeats() {
+    let mut core = leader_with_attempt(Some(Millis(3_000)), Some(Millis(20_000)));
+    attach_with_overdue_leases(&mut core);
+    for mono in (2_000..22_000).step_by(1_000) {
+        assert_eq!(beat(&mut core, false, mono), []);
+    }
+    assert_eq!(beat(&mut core, false, 22_000), [Fence::from_wire(9)]);
+}
+
 #[test]
 fn a_lease_that_has_ended_does_not_expire() {
     let mut core = leader_with_attempt(Some(Millis(30_000)), None);

@@ -453,6 +453,11 @@ impl Step {
         }
     }
 
+    /// When the attempt that a worker executes reaches its timeout. From then on, it is overdue.
+    pub fn times_out_at(&self) -> Option<Timestamp> {
+        Some(self.attempts.lease()?.since.after(self.timeout?))
+    }
+
     /// Whether the next attempt needs a place at the step's limits.
     pub fn is_limited(&self, level: FeatureLevel) -> bool {
         let needs_place = self.phase == Phase::Body || level >= levels::PROBES_AFTER_FAILURES;

@@ -24,7 +24,7 @@ pub struct OpenView {
     pub state: &'static str,
     /// The number of attempts so far.
     pub attempt: u32,
-    /// The time of the next attempt, the timer or the timeout.
+    /// The time of the next attempt, the timer, or the timeout of the wait or of the running attempt.
     pub due: Option<Timestamp>,
     pub last_error: String,
     pub limits: Vec<LimitName>,
@@ -132,6 +132,7 @@ pub(crate) fn open_step(operation: OperationNo, step: &Step) -> OpenView {
     OpenView {
         queue: step.queue.clone(),
         limits: step.limits.clone(),
+        due: step.attempts.retry_at().or(step.times_out_at()),
         ..with_attempts(operation, step.handler_name(), &step.attempts)
     }
 }

@@ -140,3 +140,29 @@ fn a_page_of_steps_can_end_within_a_run() {
     }
     assert_eq!(steps, all(&story, StepFilter::All));
 }
+
+#[test]
+fn an_attempt_that_runs_past_its_timeout_is_listed_and_explained_as_overdue() {
+    let mut story = Story::new();
+    let worker = story.worker("w1");
+    let id = story.start("order-1");
+    let mut driver = story.drive(&id, worker);
+    let charge = StepSpec {
+        timeout: Some(Millis(3_000)),
+        ..step("charge")
+    };
+    story.advance(&mut driver, vec![], vec![OperationKind::Step(charge)]);
+    assert!(all(&story, StepFilter::Overdue).is_empty());
+    assert!(!story.explain(&id).contains("overdue"));
+    story.now = story.now.after(Millis(15_000));
+    assert_eq!(
+        all(&story, StepFilter::Overdue),
+        ["order-1 charge leased by w1"]
+    );
+    let why = story.explanation(&id);
+    assert!(
+        why.sentence.contains("(attempt 1), overdue for 12 s: "),
+        "{why:?}"
+    );
+    assert_eq!(why.evidence, ["charge: attempt 1 overdue for 12 s"]);
+}

@@ -153,6 +153,18 @@ fn the_lease_of_a_stopping_attempt_expires_after_the_timeout_of_its_step() {
 }
 
 #[test]
+fn a_stopping_attempt_keeps_its_place_after_its_timeout_if_its_worker_keeps_overdue_leases() {
+    let with_timeout = OperationKind::Step(StepSpec {
+        limits: vec![stripe()],
+        timeout: Some(Millis(30_000)),
+        ..step("charge")
+    });
+    let mut scene = Scene::new(Story::new(), Protocol::KEEPS_OVERDUE_LEASES, with_timeout);
+    scene.change(RunAction::Terminate);
+    assert!(!scene.has_expired_after(3_600_000));
+}
+
+#[test]
 fn until_the_level_rises_a_terminated_run_frees_its_place_at_once() {
     let story = Story::with_level(levels::RELEASE_0_2_0);
     let mut scene = Scene::new(story, Protocol::WITHDRAWS_DROPPED, limited());

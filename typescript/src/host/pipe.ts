@@ -44,6 +44,8 @@ export class Pipe {
   isOpen = true;
   /** The release of the host. */
   version = "";
+  /** The additions to the protocol that both sides use. */
+  features: wire.Feature[] = [];
   /** The thread of a host that executes functions. */
   readonly thread: WatchdogThread | undefined;
   readonly #process: Transport;
@@ -103,7 +105,7 @@ export class Pipe {
       for (const frame of frames) this.#handle(frame);
     };
     const onFailure = (how: string) => this.#process.kill(how);
-    this.thread = options.hasThread ? new WatchdogThread({ onFrames, onFailure }) : undefined;
+    this.thread = options.hasThread ? new WatchdogThread(program.path, { onFrames, onFailure }) : undefined;
     try {
       this.#process =
         this.thread && isRelayed ? this.thread.relay(program, onEnd) : new HostProcess(program, { onFrames, onEnd });
@@ -131,6 +133,7 @@ export class Pipe {
     if (this.thread && !this.#isRelayed && !features?.includes("watchdog")) {
       throw new NoChannel(`it has version ${hello.version}; ${ADVICE}`);
     }
+    this.features = features ?? [];
     await this.call({ hello: { protocol: PROTOCOL, features } });
     if (this.thread) await this.#connectWatchdog(this.thread);
   }

@@ -6,7 +6,7 @@ import { context } from "../context.ts";
 import { unchecked } from "../guard/state.ts";
 import { report, warnOnce } from "../log.ts";
 import { type Callee, callSitesAbove, currentPlace, originOf, UNKNOWN_PLACE } from "../places.ts";
-import { killChildren } from "./children.ts";
+import { endProcesses } from "./children.ts";
 import { describeOverdue, EXIT_CODE, type Inspection, type Overdue, Slot } from "./messages.ts";
 
 const FRAMES_MAX = 100;
@@ -30,7 +30,11 @@ export function endInspection(): void {
   tickHook = undefined;
 }
 
-export function createInspection(slots: Int32Array, placesOfSteps: ReadonlyMap<number, string>): Inspection {
+export function createInspection(
+  host: string,
+  slots: Int32Array,
+  placesOfSteps: ReadonlyMap<number, string>,
+): Inspection {
   /** The function may have ended while the call was on its way. */
   const functionOf = (turn: number) => (slots[Slot.turn] === turn ? context.function : undefined);
 
@@ -82,10 +86,17 @@ export function createInspection(slots: Int32Array, placesOfSteps: ReadonlyMap<n
       // A logger may have no time to write the line.
       unchecked(() => writeSync(2, `holdfast: error: ${message}\n`));
       if (context.logger) report("error", message);
+    } finally {
+      leave();
+    }
+  }
+
+  function leave(): void {
+    try {
+      unchecked(() => endProcesses(host, "end-children"));
       // Node would print "Waiting for the debugger to disconnect", and mean the watchdog.
       unchecked(() => closeSync(2));
     } finally {
-      unchecked(killChildren);
       internals.reallyExit(EXIT_CODE);
     }
   }

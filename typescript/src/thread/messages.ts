@@ -23,6 +23,8 @@ export const Slot = {
 
 export interface ThreadData {
   port: MessagePort;
+  /** The path of the program `holdfast-host`. */
+  host: string;
   slots: Int32Array;
   /** The memory of the record that describes the latest turn. */
   turn: SharedArrayBuffer;

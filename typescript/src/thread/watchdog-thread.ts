@@ -63,10 +63,11 @@ export class WatchdogThread {
   #clockOffsetMs = 0;
   #lastTurn = 0;
 
-  constructor(listener: Listener) {
+  constructor(host: string, listener: Listener) {
     const { port1, port2 } = new MessageChannel();
     const workerData: ThreadData = {
       port: port2,
+      host,
       slots: this.#slots,
       turn: memoryFor(1),
       nativeCall,
@@ -77,7 +78,7 @@ export class WatchdogThread {
     // Without options and variables of Node, the thread runs none of the loaders and agents of the program.
     const thread = new Worker(THREAD_SOURCE, { eval: true, workerData, transferList: [port2], execArgv: [], env: {} });
     const { threadId } = thread;
-    inspections.set(threadId, createInspection(this.#slots, this.#placesOfSteps));
+    inspections.set(threadId, createInspection(host, this.#slots, this.#placesOfSteps));
     thread.on("error", (error) => {
       const how = `has lost its thread (${error})`;
       this.#receive(this.#onEndOfRelay ? { ended: how } : { failure: how });

@@ -3,7 +3,7 @@
 import { writeSync } from "node:fs";
 import type * as wire from "../host/wire.ts";
 import { monotonicMs } from "../real.ts";
-import { killChildren } from "./children.ts";
+import { endProcesses } from "./children.ts";
 import type { HostClock } from "./host-clock.ts";
 import { evaluate, interrupt, type Question } from "./inspector.ts";
 import { type EndedLease, Leases } from "./leases.ts";
@@ -108,7 +108,7 @@ export class Watchdog {
       this.blamed = { run, message };
       // This quarantines the run, which would otherwise end one worker after the other.
       this.#call({ blame: this.blamed });
-      setTimeout(() => kill(why), BLAME_WITHIN_MS);
+      setTimeout(() => this.#kill(why), BLAME_WITHIN_MS);
     } else {
       writeError(why);
     }
@@ -148,13 +148,19 @@ export class Watchdog {
     const { nativeCall, canInspect } = this.#data;
     const call = Buffer.from(nativeCall.slice(0, nativeCall.indexOf(0))).toString();
     const why = `${describeOverdue(overdue)}${call && `; ${call}: use an asynchronous call with attempt.signal`}`;
-    const timer = setTimeout(() => kill(why), call || !canInspect ? 0 : KILL_AFTER_MS);
+    const timer = setTimeout(() => this.#kill(why), call || !canInspect ? 0 : KILL_AFTER_MS);
     if (!canInspect) return;
     // The call returns only if the attempt has ended in the meantime.
     evaluate(["exit", overdue, this.#silentChecks >= STOP_AFTER_CHECKS ? "blocked" : "free"], () => {
       clearTimeout(timer);
       this.#isExiting = false;
     });
+  }
+
+  #kill(why: string): void {
+    writeError(`this worker ends, because ${why}`);
+    endProcesses(this.#data.host, "end-guest");
+    process.kill(process.pid, "SIGKILL");
   }
 
   async #interrupt(question: Question): Promise<void> {
@@ -170,12 +176,6 @@ export class Watchdog {
   #read(slot: keyof typeof Slot): number {
     return Atomics.load(this.#data.slots, Slot[slot]);
   }
-}
-
-function kill(why: string): void {
-  writeError(`this worker ends, because ${why}`);
-  killChildren();
-  process.kill(process.pid, "SIGKILL");
 }
 
 /** The console of a thread writes through the main thread. */

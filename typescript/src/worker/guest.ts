@@ -8,15 +8,17 @@ import type { Pipe } from "../host/pipe.ts";
 import type * as wire from "../host/wire.ts";
 import { report } from "../log.ts";
 import { traceOf } from "../places.ts";
-import { setImmediate } from "../real.ts";
+import { setImmediate, setTimeout } from "../real.ts";
 import { execute } from "../step/execute.ts";
 import { warnOfAttempt } from "../step/options.ts";
+import { StartedProcesses } from "../step/processes.ts";
 import { RunningAttempt } from "../step/running-attempt.ts";
 import { type Surroundings, WorkflowFunction } from "../workflow/function.ts";
 import type { Registry } from "./registry.ts";
 
 /** A worker looks for clocks and random numbers in this many runs of each workflow, and requests to each handler. */
 const WATCHED_RUNS = 20;
+const STOPS_WITHIN_MS = 5000;
 
 /** What the host has said about an attempt. */
 interface Notices {
@@ -37,12 +39,14 @@ export class Guest {
   readonly #runs = new Map<string, number>();
   /** What has come through the watchdog for attempts that still wait in the pipe. */
   readonly #earlyNotices = new Map<number, Notices>();
+  readonly #processes: StartedProcesses;
   #lastAttempt = 0;
 
   constructor(pipe: Pipe, { isStrict }: { isStrict: boolean }) {
     guard.install();
     this.pipe = pipe;
     this.#isStrict = isStrict;
+    this.#processes = new StartedProcesses(pipe, this.attempts);
     pipe.handlers.turn = (turn, id) => this.#onTurn(turn, id);
     pipe.handlers.drop = (fields) => this.#drop(fields.function);
     pipe.handlers.step = (call, id) => this.#onStep(call, id);
@@ -128,9 +132,16 @@ export class Guest {
 
   #notify(id: number, notices: Notices): void {
     const attempt = this.attempts.get(id);
+    if (notices.isStopped && attempt && !attempt.isStopped) this.#warnUnlessItStops(id, attempt);
     if (attempt) apply(notices, attempt);
     // The IDs rise, so an attempt with a lower one has ended.
     else if (id > this.#lastAttempt) this.#earlyNotices.set(id, { ...this.#earlyNotices.get(id), ...notices });
+  }
+
+  #warnUnlessItStops(id: number, { step, runId, definition }: RunningAttempt): void {
+    const late = `step ${step} of run ${runId} was told to stop, and goes on`;
+    const advice = `it begins at ${definition.place}: pass attempt.signal to the calls that it awaits`;
+    setTimeout(() => this.attempts.has(id) && report("warn", `${late}; ${advice}`), STOPS_WITHIN_MS).unref?.();
   }
 
   #add(id: number, attempt: RunningAttempt): void {
@@ -150,6 +161,8 @@ export class Guest {
     const perform = async () => {
       const record = thread.beginStep(id, attempt);
       const answer = await execute({ attempt, code, hook: registry.hook });
+      if ("error" in answer && this.#processes.has(id)) await this.#processes.endKilled(id);
+      this.#processes.forget(id);
       thread.endStep(record);
       this.attempts.delete(id);
       this.pipe.answer(id, answer);

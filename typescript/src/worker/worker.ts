@@ -29,8 +29,8 @@ export interface WorkerOptions extends WorkerSettings {
   /** The client whose addresses, API key and codec the worker uses. The default is `new Client()`. */
   client?: Client | undefined;
   /**
-   * What happens if a step still runs when its lease ends. With `"exit"`, the default, the program ends with exit code
-   * 70. With `"goOn"`, two attempts may overlap.
+   * What happens if a step still runs a minute after its timeout, or when its lease ends. With `"exit"`, the default,
+   * the program ends with exit code 70. With `"goOn"`, two attempts may overlap.
    */
   ifStuck?: "exit" | "goOn" | undefined;
 }
@@ -167,7 +167,9 @@ class SupervisedWorker implements Worker {
           throw error;
         }
       }
-      await new Promise((resolve) => setTimeout(resolve, RESTART_AFTER_MS));
+      // An attempt that began beside one that does not stop would be cut off by the exit.
+      do await new Promise((resolve) => setTimeout(resolve, RESTART_AFTER_MS));
+      while (this.#guest?.attempts.size && this.#supervision.ifStuck === "exit");
       if (this.#isLeaving) return;
     }
   }
@@ -188,7 +190,9 @@ class SupervisedWorker implements Worker {
       };
       this.#guest = new Guest(pipe, { isStrict: false });
       reportHeap(pipe);
-      await pipe.call({ serve: this.#guest.add(this.#registry) });
+      const spec = this.#guest.add(this.#registry);
+      if (pipe.features.includes("overdue")) spec.if_stuck = this.#supervision.ifStuck === "exit" ? "exit" : "go_on";
+      await pipe.call({ serve: spec });
     } finally {
       await pipe.close();
     }

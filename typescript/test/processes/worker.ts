@@ -1,9 +1,10 @@
 // A worker for `processes.test.ts`. Its argument is its queue, and the name of its workflow.
 
-import { execSync } from "node:child_process";
+import { exec, execSync, spawnSync } from "node:child_process";
 import { pbkdf2Sync } from "node:crypto";
 import { existsSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
+import { promisify } from "node:util";
 import { type Cx, serve, step, workflow } from "holdfast";
 
 const { OPTIONS = "{}", GATE = "" } = process.env;
@@ -38,6 +39,22 @@ const executes = step("executes", (seconds: number, attempt) => {
   return attempt.number;
 });
 
+const SCRIPT = `flock ${GATE}.lock sleep 600 && echo done`;
+
+/** A later attempt says whether the script of the first one has ended. */
+const converts = step("converts", async (how: "exec" | "execSync" | "deaf", { number, signal }) => {
+  if (number > 1) return spawnSync("flock", ["--nonblock", `${GATE}.lock`, "true"]).status === 0;
+  if (how === "execSync") execSync(SCRIPT, { stdio: "ignore" });
+  await promisify(exec)(SCRIPT, how === "exec" ? { signal } : {});
+  return false;
+});
+
+const late = step("late", async (_: undefined, attempt) => {
+  while (!existsSync(GATE)) await delay(20);
+  attempt.check();
+  return attempt.number;
+});
+
 const blocks = step("blocks", () => {
   for (;;) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
 });
@@ -67,8 +84,11 @@ const scenarios: Record<string, (cx: Cx) => unknown> = {
   },
   long: async (cx) => [await cx.step(computes, LONG_MS), await cx.step(executes, LONG_MS / 1000)],
   behind: (cx) => Promise.all([cx.step(executes, (2 * LONG_MS) / 1000), cx.step(quick, undefined, { timeout: 100 })]),
-  blocks: (cx) => Promise.all([cx.step(gated, undefined, { timeout: 500 }), cx.step(blocks)]),
-  executes: (cx) => cx.step(executes, 8, { timeout: 100 }),
+  blocks: (cx) => Promise.all([cx.step(gated), cx.step(blocks)]),
+  late: (cx) => cx.step(late, undefined, { timeout: 1000 }),
+  "kills its shell": (cx) => cx.step(converts, "exec", { timeout: 1000 }),
+  "waits in execSync": (cx) => cx.step(converts, "execSync"),
+  "ignores the signal": (cx) => cx.step(converts, "deaf"),
   large: async (cx) => (await cx.map(large, [undefined])).join().length,
   spins: (cx) => cx.unchecked(() => spin(1500)),
   clock: () => typeof Date.now(),
@@ -89,7 +109,7 @@ const flow = workflow(queue || "flow", async (cx, scenario: string) => (await sc
 await serve({
   queue,
   workflows: [flow],
-  steps: [gated, deaf, computes, executes, blocks, quick, large],
+  steps: [gated, deaf, computes, executes, converts, late, blocks, quick, large],
   ...JSON.parse(OPTIONS),
 });
 console.log("serve has returned");

@@ -39,13 +39,15 @@ async fn a_step_that_panics_is_retried_and_a_workflow_that_panics_is_quarantined
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_step_that_blocks_beyond_its_timeout_ends_its_worker_and_continues_on_another() {
+async fn a_step_that_blocks_for_a_minute_after_its_timeout_ends_its_worker_and_continues_on_another()
+ {
     let test = TestCluster::one_node().await;
     let workers = ["one", "two"].map(|name| test.worker_named("shop", name));
     test.wait_served("shop", 1).await;
     let run = start(&test, "hangs").await;
     let first = test.wait_recorded("hangs", "work").await;
-    run.result_within(TIMEOUT).await.unwrap();
+    let minute = std::time::Duration::from_secs(60);
+    run.result_within(minute + TIMEOUT).await.unwrap();
     let mut workers = workers.iter();
     let blocked = workers.find(|worker| worker.name() == first.worker);
     let blocked = blocked.unwrap();
@@ -59,6 +61,9 @@ async fn a_step_that_blocks_beyond_its_timeout_ends_its_worker_and_continues_on_
          Worker::if_stuck)"
     );
     assert!(log.contains(&reason), "{log}");
+    for notice in ["goes on after its timeout", "hands over its other work"] {
+        assert!(log.contains(notice), "{notice} is not in: {log}");
+    }
     second_work(&test, "hangs");
 }
 

@@ -1,6 +1,7 @@
 //! Attempts: one for each fence, each reported with the right outcome.
 
 mod leases;
+mod overdue;
 mod values;
 
 use futures::FutureExt;
@@ -99,6 +100,9 @@ impl Bench {
             partition: 1,
             lease_times: self.lease_times.clone(),
             executor: self.executor.clone(),
+            is_of_guest: false,
+            stuck: CancellationToken::new(),
+            closing: CancellationToken::new(),
             closed: CancellationToken::new(),
             on_overrun: Arc::new(on_overrun),
         }

@@ -16,12 +16,14 @@ pub(super) const SAVES_VALUES: Protocol = Protocol(3);
 /// Since this protocol, workers replay journals without a lease.
 pub const REPLAYS: Protocol = SAVES_VALUES;
 /// The protocols that this node speaks.
-pub const PROTOCOLS: RangeInclusive<Protocol> = Protocol::FIRST..=Protocol::STARTS_WITH_COMMIT;
+pub const PROTOCOLS: RangeInclusive<Protocol> = Protocol::FIRST..=Protocol::KEEPS_OVERDUE_LEASES;
 
 /// The newest protocol that both sides speak, if any. A newer protocol is used only once all nodes
 /// support it, because older nodes cannot store everything that such a worker sends.
 pub(super) fn agree_on_protocol(hello: &v1::Hello, level: FeatureLevel) -> Option<Protocol> {
-    let newest = if level >= levels::STARTS_WITH_COMMIT {
+    let newest = if level >= levels::OVERDUE_LEASES_KEPT {
+        Protocol::KEEPS_OVERDUE_LEASES
+    } else if level >= levels::STARTS_WITH_COMMIT {
         Protocol::STARTS_WITH_COMMIT
     } else if level >= levels::ENTITIES {
         Protocol::ENTITIES
@@ -81,12 +83,13 @@ mod tests {
         assert_eq!(agreed(levels::RELEASE_0_1_1), Some(3));
         assert_eq!(agreed(levels::RELEASE_0_2_0), Some(4));
         assert_eq!(agreed(levels::RELEASE_0_3_0), Some(6));
+        assert_eq!(agreed_protocol(1, 9, levels::RELEASE_0_5_0), Some(8));
         let of_released_worker = agreed_protocol(1, 2, levels::NEWEST);
         assert_eq!(of_released_worker, Some(2));
     }
 
     #[test]
     fn a_worker_without_a_common_protocol_gets_none() {
-        assert_eq!(agreed_protocol(9, 10, levels::NEWEST), None);
+        assert_eq!(agreed_protocol(99, 100, levels::NEWEST), None);
     }
 }

@@ -44,7 +44,9 @@ pub fn keep_places<R: Rows>(
     if !has_places || context.stopping_attempt(lease.fence)?.is_some() {
         return Ok(());
     }
-    let timed_out = step.timeout.map(|timeout| lease.since.after(timeout));
+    let keeps_lease = context.level >= levels::OVERDUE_LEASES_KEPT
+        && session.protocol >= Protocol::KEEPS_OVERDUE_LEASES;
+    let timed_out = step.times_out_at().filter(|_| !keeps_lease);
     let attempt = StoppingAttempt {
         session: session.id,
         limits: if step.admitted {

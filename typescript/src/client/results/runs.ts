@@ -124,7 +124,7 @@ export interface OpenStep {
   state: string;
   /** The number of attempts so far. */
   attempt: number;
-  /** When the next attempt starts, the timer fires or the wait times out. */
+  /** When the next attempt starts, the timer fires, or the wait or the running attempt times out. */
   due: Date | null;
   /** The error of the last attempt. */
   lastError: string | null;
