@@ -531,8 +531,11 @@ pub enum ClientError {
     /// The run, the workflow or the view does not exist. Nothing was changed.
     #[error("not found: {0}")]
     NotFound(String),
-    /// A run with this id exists, and has a different input or another workflow. Choose another id.
-    #[error("run {run} already exists with a different input or workflow; use another id")]
+    /// A run with this id exists, and has a different input or another workflow. If the start repeats it, use that
+    /// run: another id would do its work twice.
+    #[error(
+        "run {run} already exists with a different input or workflow; if this start repeats it, use that run, because another id would do its work twice"
+    )]
     IdConflict {
         /// The id of the run.
         run: String,

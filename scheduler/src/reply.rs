@@ -279,11 +279,15 @@ pub enum Rejected {
         version: Version,
         why: String,
     },
-    #[error("run {0} already exists with a different input or workflow; use another id")]
+    #[error(
+        "run {0} already exists with a different input or workflow; if this start repeats it, use that run, because another id would do its work twice"
+    )]
     IdConflict(RunId),
     #[error("run {run} has ended as {status}")]
     RunEnded { run: RunId, status: Status },
-    #[error("run {0} has ended and was deleted; use another id")]
+    #[error(
+        "run {0} has ended and was deleted; another id would do its work again, so use one only for other work"
+    )]
     RunDeleted(RunId),
     #[error("no run {0}")]
     NoSuchRun(RunId),
@@ -323,7 +327,9 @@ pub enum Rejected {
     )]
     TokenSpent { run: RunId, why: String },
     /// The idempotency key was used for another call of the same kind.
-    #[error("key {request} was already used for another request about {target}; use a new key")]
+    #[error(
+        "key {request} was already used for another request about {target}; if this is a repeat, the first one counts, and a new key would do it twice"
+    )]
     KeyReused {
         target: CallTarget,
         request: RequestId,

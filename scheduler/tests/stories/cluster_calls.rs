@@ -293,8 +293,9 @@ fn a_key_cannot_be_used_for_another_change_of_the_same_kind_and_target() {
         let Reply::Rejected(refused) = story.send(other) else {
             panic!("another request about {target} was accepted")
         };
-        let expected =
-            format!("key k was already used for another request about {target}; use a new key");
+        let expected = format!(
+            "key k was already used for another request about {target}; if this is a repeat, the first one counts, and a new key would do it twice"
+        );
         assert_eq!(refused.to_string(), expected);
         assert_eq!(story.rows, before);
     }

@@ -37,7 +37,7 @@ async fn a_run_is_started_once_with_an_id_and_invalid_arguments_are_refused() {
     assert_eq!(json["created"], false);
     test.call("run start order other --id one").fails_with(
         8,
-        "run one already exists with a different input or workflow; use another id",
+        "run one already exists with a different input or workflow; if this start repeats it, use that run, because another id would do its work twice",
     );
     test.call("run start ordre x").fails_with(
         3,
