@@ -2,10 +2,12 @@
 
 import re
 from functools import cached_property
-from typing import Any, Generic, get_args
+from typing import Any, Generic, TypeVar, get_args, overload
 
 from ._inputs import In, Out, T
 from ._values import Converter, converter_for, sender_for
+
+_Named = TypeVar("_Named", bound="Named")
 
 
 class Named:
@@ -30,6 +32,19 @@ class Named:
         """The type in `Signal[bool]("approval")`."""
         arguments = get_args(getattr(self, "__orig_class__", None))
         return arguments[position] if arguments else Any
+
+
+def named(cls: type[_Named], given: _Named | str) -> _Named:
+    """A name stands for a definition without types, whose values are plain JSON."""
+    return cls(given) if isinstance(given, str) else given
+
+
+@overload
+def name_in(given: Named | str) -> str: ...
+@overload
+def name_in(given: None) -> None: ...
+def name_in(given: Named | str | None) -> str | None:
+    return given.name if isinstance(given, Named) else given
 
 
 class Readable(Named, Generic[Out]):

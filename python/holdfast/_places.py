@@ -88,6 +88,12 @@ def describe(error: BaseException) -> str:
     return f"{text} ({place})"
 
 
+def is_from_program(error: BaseException) -> bool:
+    """False if Holdfast has raised it, whose messages have advice of their own."""
+    files = [frame.f_code.co_filename for frame, _ in traceback.walk_tb(error.__traceback__)]
+    return bool(files) and not files[-1].startswith(_OWN[0])
+
+
 def traceback_of(error: BaseException, *, with_messages: bool) -> str:
     """Returns what Python would print, from the first call in the program on. A long one loses its middle."""
     first = error.__traceback__

@@ -1,7 +1,7 @@
 """Durations and times as the host reads them."""
 
 import math
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, date, datetime, timedelta
 from typing import overload
 
 Duration = timedelta | float
@@ -32,3 +32,15 @@ def ms(time: Duration | datetime | None) -> int | None:
 
 def seconds(duration: Duration) -> float:
     return (ms(duration) or 0) / 1000
+
+
+def first_time(starting: date | str | None) -> str | None:
+    """Returns the first time of a schedule as text. Nodes take only whole seconds."""
+    if isinstance(starting, datetime):
+        return starting.isoformat(timespec="seconds")
+    return f"{starting.isoformat()}T00:00:00" if isinstance(starting, date) else starting
+
+
+def zone_of(time: object) -> str:
+    """The name of the `ZoneInfo` of a time. It is empty if there is none."""
+    return getattr(getattr(time, "tzinfo", None), "key", None) or ""

@@ -19,6 +19,7 @@ from ._host import wire
 from ._host.pipe import Pipe
 from ._inputs import In, Inputs, Out, Ts
 from ._mocks import Mocks
+from ._names import name_in
 from ._step.django import close_connections_of_tests
 from ._time import EPOCH, Duration, ms
 from ._worker.guest import Guest
@@ -95,8 +96,8 @@ class Cluster(Client):
         Raises:
             ClientError: No worker has registered one of the two, or the handler has another input.
         """
-        watched = None if workflow is None else _name_of(workflow)
-        self._test({"on_trouble": {"handler": _name_of(handler), "watched": watched}})
+        watched = None if workflow is None else name_in(workflow)
+        self._test({"on_trouble": {"handler": name_in(handler), "watched": watched}})
 
     def report_losses(self, handler: Workflow[Any, Any] | str) -> None:
         """Adds dead letters and other losses to the notices, as `holdfast cluster set trouble.losses=HANDLER` does.
@@ -107,7 +108,7 @@ class Cluster(Client):
         Raises:
             ClientError: No worker has registered it, or it has another input.
         """
-        self._test({"report_losses": {"handler": _name_of(handler)}})
+        self._test({"report_losses": {"handler": name_in(handler)}})
 
     def async_client(self) -> AsyncClient:
         """Returns an async client of this cluster, for example for the handlers of a web application under test.
@@ -142,36 +143,38 @@ class Cluster(Client):
     def mock(self, step: Step[Inputs[*Ts], Out], function: Callable[[*Ts], Out]) -> None: ...
     @overload
     def mock(self, step: Step[In, Out], function: Callable[[In], Out]) -> None: ...
-    def mock(self, step: Step[Any, Any], function: Callable[..., Any]) -> None:
+    @overload
+    def mock(self, step: str, function: Callable[..., Any]) -> None: ...
+    def mock(self, step: Step[Any, Any] | str, function: Callable[..., Any]) -> None:
         """Replaces the code of a step.
 
         If an assertion fails in a mock, the step fails with the code `ASSERTION_FAILED`, and `close` raises the error.
 
         Args:
-            step: A step that a worker of this cluster has.
+            step: A step that a worker of this cluster has, or the name of a function of `cx.run` or of a tool's step.
             function: Gets the inputs of the step, or None if it has none.
         """
-        self._mocks.add(self._registered(step), function)
+        self._mocks.add(self._name_of(step), function)
 
-    def fail_times(self, step: Step[Any, Any], times: int, error: BaseException) -> None:
+    def fail_times(self, step: Step[Any, Any] | str, times: int, error: BaseException) -> None:
         """Makes the next attempts of a step raise an exception instead of executing its code.
 
         Args:
-            step: A step that a worker of this cluster has.
+            step: A step that a worker of this cluster has, or the name of a function of `cx.run` or of a tool's step.
             times: The number of these attempts.
             error: The exception.
         """
-        self._errors[self._registered(step)] += [error] * times
+        self._errors[self._name_of(step)] += [error] * times
 
-    def fail_after(self, step: Step[Any, Any]) -> None:
+    def fail_after(self, step: Step[Any, Any] | str) -> None:
         """Makes the next attempt of a step fail after its code has succeeded, as if the response of a service was lost.
 
         The retry policy decides what follows. Each call affects one attempt.
 
         Args:
-            step: A step that a worker of this cluster has.
+            step: A step that a worker of this cluster has, or the name of a function of `cx.run` or of a tool's step.
         """
-        self._test({"fail_after": {"step": self._registered(step)}})
+        self._test({"fail_after": {"step": self._name_of(step)}})
 
     def crash_worker_after(self, step: Step[Any, Any] | str) -> None:
         """Kills the worker after the next attempt of a step that succeeds, before its result is recorded.
@@ -179,9 +182,7 @@ class Cluster(Client):
         Args:
             step: A step that a worker of this cluster has, or the name of a function of `cx.run` or of a tool's step.
         """
-        if isinstance(step, str):
-            self._unseen_names.add(step)
-        self._test({"crash_after": {"step": step if isinstance(step, str) else self._registered(step)}})
+        self._test({"crash_after": {"step": self._name_of(step)}})
 
     def check_keys(self, *, ignore: Iterable[Step[Any, Any] | str] = ()) -> int:
         """Checks that steps keep their idempotency keys if a restore loses their work. Call it at the end of a test.
@@ -198,7 +199,7 @@ class Cluster(Client):
         Raises:
             AssertionError: The keys of the steps in the message move, or there is no step to compare.
         """
-        names = [step if isinstance(step, str) else step.name for step in ignore]
+        names = [name_in(step) for step in ignore]
         return int(self._test({"check_keys": {"ignore": names}}))
 
     def close(self) -> None:
@@ -213,7 +214,11 @@ class Cluster(Client):
         close_connections_of_tests()
         self._mocks.raise_failed_assertion()
 
-    def _registered(self, step: Step[Any, Any]) -> str:
+    def _name_of(self, step: Step[Any, Any] | str) -> str:
+        """A name cannot be checked yet, because a function of `cx.run` exists only once a workflow has reached it."""
+        if isinstance(step, str):
+            self._unseen_names.add(step)
+            return step
         if not any(step.name in registry.steps for registry in self._guest.registries):
             raise ValueError(f"no worker of this cluster has step {step.name}; call serve first")
         return step.name
@@ -231,10 +236,6 @@ class Cluster(Client):
 
     def _test(self, call: wire.TestCall) -> Any:
         return self._host.ask({"test": {"call": call}})
-
-
-def _name_of(workflow: Workflow[Any, Any] | str) -> str:
-    return workflow if isinstance(workflow, str) else workflow.name
 
 
 def crash_everywhere(scenario: Callable[[Cluster], object], *, has_codec: bool = False) -> int:

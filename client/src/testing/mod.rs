@@ -244,12 +244,14 @@ impl TestCluster {
     /// No worker has registered the step. Call [`spawn`](Self::spawn) first.
     #[track_caller]
     pub fn fail_after<I, O>(&self, step: Step<I, O>) {
-        self.fail_after_name(step.name());
+        let faults = &self.node.faults;
+        faults.change(step.name(), |faults| faults.late_failures += 1);
     }
 
-    #[track_caller]
-    pub(crate) fn fail_after_name(&self, step: &str) {
+    /// As [`fail_after`](Self::fail_after), also for a step of `cx.run`. The name cannot be checked.
+    pub fn fail_after_name(&self, step: &str) {
         let faults = &self.node.faults;
+        faults.add_steps([step].into_iter());
         faults.change(step, |faults| faults.late_failures += 1);
     }
 

@@ -25,6 +25,15 @@ async fn a_step_is_retried_after_the_errors_that_a_test_requests() {
 }
 
 #[tokio::test]
+async fn a_name_stands_for_a_step_whose_response_is_lost() {
+    let (cluster, client) = order_cluster().await;
+    cluster.fail_after_name("pay");
+    let run = client.start(ORDER, "order-1", "ada".to_owned());
+    let result = run.result().await.unwrap();
+    assert_eq!(result, "paid by ada in attempt 2, forgotten");
+}
+
+#[tokio::test]
 async fn a_terminal_error_ends_the_run() {
     let (cluster, client) = order_cluster().await;
     cluster.fail_times(PAY, 1, StepError::terminal("DECLINED", "no money"));

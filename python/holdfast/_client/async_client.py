@@ -5,8 +5,9 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Generator, Sequence
-from datetime import datetime
+from datetime import date, datetime
 from typing import Any, Generic, Literal, Self, Unpack, cast, overload
 
 from .._definitions.entities import EntityType, Handler, State, entity_type_of
@@ -16,7 +17,7 @@ from .._errors import ClientError, ErrorKind, HostError
 from .._host import wire
 from .._ids import Id, id_text
 from .._inputs import In, Out, T
-from .._names import Readable, Request, Signal
+from .._names import Readable, Request, Signal, name_in, named
 from .._options import (
     CollectOptions,
     RunFilter,
@@ -43,7 +44,7 @@ from .._results import (
     ScheduleDescription,
     Status,
 )
-from .._time import Duration, ms, seconds
+from .._time import Duration, first_time, ms, seconds, zone_of
 from .._values import OWN_CLASS, decode
 from .async_requests import AsyncRequestMethods, AsyncSentRequest
 from .async_streams import AsyncStreamMethods
@@ -52,6 +53,9 @@ from .connection import Codec, Connection, Path
 IfEnded = Literal["return_result", "reject", "new_generation", "retry_failed"]
 
 _EXPLAINED_WITHIN_S = 1
+_GAVE_UP = re.compile(r"paused: [^:]+ gave up after ")
+_AFTER_GIVING_UP = 'resume the run to try again, or write hf.Retry(…, then="fail") to get StepFailed in the workflow'
+_NO_INPUT = "; the call has an ID but no input, so write both, as in start(workflow, 'order-7', input)"
 
 
 class AsyncClient:
@@ -101,7 +105,7 @@ class AsyncClient:
 
     async def start(
         self,
-        workflow: Workflow[In, Out],
+        workflow: Workflow[In, Out] | str,
         id: Id,
         input: In = None,  # type: ignore[assignment]
         *,
@@ -120,7 +124,7 @@ class AsyncClient:
         that run, which has the ID of its first start. A repeat returns the same run.
 
         Args:
-            workflow: The workflow.
+            workflow: The workflow, or its name. With a name, the output is plain JSON.
             id: The ID of the run. Derive it from your own data, such as the number of an order.
             input: The input of the workflow.
             at: The time at which the run begins. By default it begins now.
@@ -144,13 +148,14 @@ class AsyncClient:
             BadValue: The input does not match its type, or cannot be stored as JSON without a change.
             ValueError: `overlap` is none of these rules.
         """
+        workflow = named(Workflow, workflow)
         start = self._start_fields(workflow, id, input, if_ended, options)
         start |= self._further_start_fields(at, overlap, signal, signal_id, request, traceparent)
         return AsyncRun(self._connection, await self._connection.ask_async({"start": start}), workflow)
 
     async def execute(
         self,
-        workflow: Workflow[In, Out],
+        workflow: Workflow[In, Out] | str,
         id: Id,
         input: In = None,  # type: ignore[assignment]
         *,
@@ -170,7 +175,7 @@ class AsyncClient:
         the caller stops waiting.
 
         Args:
-            workflow: The workflow.
+            workflow: The workflow, or its name. With a name, the output is plain JSON.
             id: The ID of the run. Repeating the call with it starts no second run, and returns the same output.
             input: The input of the workflow.
             at: The time at which the run begins. By default it begins now.
@@ -194,6 +199,7 @@ class AsyncClient:
             assert await client.execute(checkout, "checkout-9", "9") == Receipt("receipt-9")
             ```
         """
+        workflow = named(Workflow, workflow)
         start = self._start_fields(workflow, id, input, if_ended, options)
         start |= self._further_start_fields(at, overlap, signal, signal_id, request, traceparent)
         connection = self._connection
@@ -205,7 +211,7 @@ class AsyncClient:
 
     async def collect(
         self,
-        workflow: Workflow[list[T], Out] | Workflow[Sequence[T], Out],
+        workflow: Workflow[list[T], Out] | Workflow[Sequence[T], Out] | str,
         id: Id,
         item: T,
         *,
@@ -220,7 +226,7 @@ class AsyncClient:
         Each item is in exactly one run. Repeating the call adds nothing, and returns the same run.
 
         Args:
-            workflow: A workflow whose input is a list.
+            workflow: A workflow whose input is a list, or its name.
             id: The ID of the item. With several partitions, it has to begin with the serial key and `~`.
             item: One element of the list, of up to 256 KiB.
             serial_key: Each key has lists of its own, whose runs run one after another.
@@ -244,6 +250,7 @@ class AsyncClient:
             await client.collect(export, "crm~order-9", "9", serial_key="crm", max_items=100, max_wait=5)
             ```
         """
+        workflow = named(Workflow, workflow)
         _refuse_entity(workflow)
         warn_of_unknown("the item", options, CollectOptions)
         start: wire.NewRun = options_for_host(options)
@@ -275,7 +282,7 @@ class AsyncClient:
             await client.run("order-7", request="event-1138").signal(APPROVAL, True)
             ```
         """
-        return AsyncRun(self._connection, id, workflow, request)
+        return AsyncRun(self._connection, id, workflow and named(Workflow, workflow), request)
 
     @overload
     def entity(
@@ -284,7 +291,7 @@ class AsyncClient:
     @overload
     def entity(
         self,
-        workflow: Workflow[In, Out],
+        workflow: Workflow[In, Out] | str,
         id: Id,
         input: In = ...,
         *,
@@ -294,7 +301,7 @@ class AsyncClient:
     ) -> AsyncRun[Out]: ...
     def entity(
         self,
-        workflow: type[Any] | Workflow[Any, Any],
+        workflow: type[Any] | Workflow[Any, Any] | str,
         id: Id,
         input: Any = None,
         *,
@@ -308,7 +315,7 @@ class AsyncClient:
 
         Args:
             workflow: A class with the decorator `@entity`, for which the handle is an `Entity`, or a workflow that
-                calls `Cx.receive`.
+                calls `Cx.receive`, or its name.
             id: The ID of the run, such as "cart-7". Entities of different classes need different IDs.
             input: Only for a workflow: its input, of up to 256 KiB. It is ignored while the run is open.
             if_ended: Only for a workflow: what happens if the run has ended, as for `Client.start`. By default it
@@ -332,6 +339,7 @@ class AsyncClient:
             workflow = Workflow(entity.name)
         elif isinstance(workflow, type):
             raise TypeError(f"the class {workflow.__name__} needs the decorator @entity")
+        workflow = named(Workflow, workflow)
         start = self._start_fields(workflow, id, input, if_ended, options)
         start["traceparent"] = traceparent
         if entity:
@@ -439,13 +447,13 @@ class AsyncClient:
 
     async def create_schedule(
         self,
-        workflow: Workflow[In, Any],
+        workflow: Workflow[In, Any] | str,
         name: str,
         input: In = None,  # type: ignore[assignment]
         *,
         cron: str | None = None,
         every: Duration | None = None,
-        starting: str | None = None,
+        starting: datetime | date | str | None = None,
         zone: str = "",
         overlap: Literal["skip", "queue", "allow", "cancel"] = "skip",
         catch_up: Duration | None = None,
@@ -458,13 +466,14 @@ class AsyncClient:
         If the schedule exists, its definition is replaced, and settings that you leave out get their defaults.
 
         Args:
-            workflow: The workflow of the runs.
+            workflow: The workflow of the runs, or its name.
             name: The name of the schedule. The ID of each run is this name and its time.
             input: The input of each run.
             cron: The times as a cron expression. A schedule needs this or `every`.
             every: The times as an interval.
-            starting: The first time of an interval, such as "2027-01-08T09:00:00".
-            zone: The time zone of `cron` or `starting`, such as "Europe/Berlin". The default is UTC.
+            starting: The first time of an interval, such as "2027-01-08T09:00:00". Without an offset, it is in `zone`.
+            zone: The time zone of `cron` or `starting`, such as "Europe/Berlin". The default is the `ZoneInfo` of
+                `starting`, or else UTC.
             overlap: What happens to a time that comes while an earlier run is open. "skip" starts no run, "queue"
                 starts it after that one, "allow" starts it at once, and "cancel" cancels the earlier one first.
             catch_up: How late a run may start, for example after an outage. The default is 10 minutes.
@@ -478,6 +487,7 @@ class AsyncClient:
             await client.create_schedule(checkout, "weekly", "7", cron="0 9 * * MON", zone="Europe/Berlin")
             ```
         """
+        workflow = named(Workflow, workflow)
         warn_of_unknown("the schedule", options, StartOptions)
         # The placeholders of a template are strings where its runs have other types.
         converter = OWN_CLASS if input_is_template else workflow._input
@@ -489,8 +499,8 @@ class AsyncClient:
             "input": self._connection.send(f"the input of schedule {name}", input, converter),
             "input_is_template": input_is_template,
             "cron": cron,
-            "starting": starting,
-            "zone": zone,
+            "starting": first_time(starting),
+            "zone": zone or zone_of(starting),
             "overlap": overlap,
         }
         created = await self._connection.ask_async({"schedule": {"name": name, "call": {"set": settings}}})
@@ -506,7 +516,7 @@ class AsyncClient:
             workflow: Its workflow, so that a new input is checked against its type.
             request: An idempotency key. A change that is repeated with the same one has no further effect.
         """
-        return AsyncSchedule(self._connection, name, workflow, request)
+        return AsyncSchedule(self._connection, name, workflow and named(Workflow, workflow), request)
 
     async def schedules(self) -> list[ScheduleDescription]:
         """Lists all schedules."""
@@ -527,7 +537,11 @@ class AsyncClient:
     ) -> wire.NewRun:
         _refuse_entity(workflow)
         warn_of_unknown("the start", options, StartOptions)
-        text = self._connection.send(f"the input of workflow {workflow.name}", input, workflow._input)
+        if not isinstance(id, Id):
+            advice = f"the ID of the run comes before its input, as in start({workflow.name}, 'order-7', input)"
+            raise TypeError(f"an ID is a string, an integer or a UUID, and not of type {type(id).__name__}; {advice}")
+        what = f"the input of workflow {workflow.name}"
+        text = self._connection.send(what, input, workflow._input, _NO_INPUT if input is None else "")
         fields: wire.NewRun = options_for_host(options)
         return fields | {"workflow": workflow.name, "id": id_text(id), "input": text, "if_ended": if_ended}
 
@@ -609,25 +623,25 @@ class _AsyncChanges(Generic[Out]):
         """
         return await self._change({"resume": {"reason": reason}})
 
-    async def retry(self, step: str | None = None) -> Out:
+    async def retry(self, step: Step[Any, Any] | str | None = None) -> Out:
         """Begins the next attempts of failing steps now, instead of after their delays.
 
         Args:
-            step: The name of a step, to retry only this one.
+            step: A step or its name, to retry only this one.
         """
-        return await self._change({"retry": {"step": step}})
+        return await self._change({"retry": {"step": name_in(step)}})
 
-    async def restart(self, step: str | None = None, *, from_failure: bool = False) -> Out:
+    async def restart(self, step: Step[Any, Any] | str | None = None, *, from_failure: bool = False) -> Out:
         """Restarts a run that has ended. By default it starts from the beginning, and repeats all effects.
 
         Completed work that the restart drops happens again with new idempotency keys, unless it has a `key_name`.
 
         Args:
-            step: Restarts from the step with this name, and keeps the results before it.
+            step: Restarts from this step, or the one with this name, and keeps the results before it.
             from_failure: Repeats only what has failed, and keeps the other results. A step that may have happened
                 keeps its idempotency key if it has the same input.
         """
-        return await self._change({"restart": restart_for_host(step, from_failure=from_failure)})
+        return await self._change({"restart": restart_for_host(name_in(step), from_failure=from_failure)})
 
 
 class AsyncBatch(_AsyncChanges[dict[str, str | None]]):
@@ -667,15 +681,15 @@ class AsyncBatch(_AsyncChanges[dict[str, str | None]]):
         return list(await self._ask(call, is_preview=True))
 
     async def preview_restart(
-        self, step: str | None = None, *, from_failure: bool = False
+        self, step: Step[Any, Any] | str | None = None, *, from_failure: bool = False
     ) -> dict[str, RestartPreview | str]:
         """Returns for each run what `restart` would repeat, or why it cannot be restarted. It changes nothing.
 
         Args:
-            step: Restarts from the step with this name, and keeps the results before it.
+            step: Restarts from this step, or the one with this name, and keeps the results before it.
             from_failure: Repeats only what has failed, and keeps the other results.
         """
-        previews = await self._ask({"preview_restart": restart_for_host(step, from_failure=from_failure)})
+        previews = await self._ask({"preview_restart": restart_for_host(name_in(step), from_failure=from_failure)})
         return {id: one if isinstance(one, str) else RestartPreview(one) for id, one in previews.items()}
 
     async def _change(self, call: wire.RunCall) -> dict[str, str | None]:
@@ -736,6 +750,10 @@ class AsyncRun(_AsyncChanges[Status], AsyncStreamMethods, AsyncRequestMethods, G
             if not timeout:
                 raise  # the caller only polls
             raise TimeoutError(f"gave up waiting for run {self.id}: {await self._explain_delay()}") from None
+        except ClientError as error:
+            if error.kind is ErrorKind.HELD and _GAVE_UP.match(error.message):
+                raise ClientError(error.kind, error.code, f"{error.message}; {_AFTER_GIVING_UP}") from None
+            raise
         return self._read_output(text)
 
     async def _explain_delay(self) -> str:
@@ -746,15 +764,20 @@ class AsyncRun(_AsyncChanges[Status], AsyncStreamMethods, AsyncRequestMethods, G
             return "`holdfast run explain` says what it is doing"
 
     def __await__(self) -> Generator[Any, None, Out]:
-        text = yield from self._connection.awaiting(self._call({"result": {}}))
+        text = yield from self._connection.awaiting_async(self._call({"result": {}}))
         return self._read_output(text)
 
-    async def view(self, view: Readable[T]) -> T | None:
+    @overload
+    async def view(self, view: Readable[T]) -> T | None: ...
+    @overload
+    async def view(self, view: str) -> Any: ...
+    async def view(self, view: Readable[Any] | str) -> Any:
         """Returns the last value that the run has published for a view, or None.
 
         Args:
-            view: The name and the type of the value.
+            view: The name and the type of the value. With only a name, the value is plain JSON.
         """
+        view = named(Readable, view)
         text = await self._ask({"view": {"name": view.name}})
         return None if text is None else decode(text, view._reader)
 
@@ -797,14 +820,18 @@ class AsyncRun(_AsyncChanges[Status], AsyncStreamMethods, AsyncRequestMethods, G
         """
         return list(map(FailedAttempt, await self._ask({"failed_attempts": {"generation": generation}})))
 
-    async def preview_restart(self, step: str | None = None, *, from_failure: bool = False) -> RestartPreview:
+    async def preview_restart(
+        self, step: Step[Any, Any] | str | None = None, *, from_failure: bool = False
+    ) -> RestartPreview:
         """Returns the effects that `restart` would repeat, and changes nothing.
 
         Args:
-            step: Restarts from the step with this name, and keeps the results before it.
+            step: Restarts from this step, or the one with this name, and keeps the results before it.
             from_failure: Repeats only what has failed, and keeps the other results.
         """
-        return RestartPreview(await self._ask({"preview_restart": restart_for_host(step, from_failure=from_failure)}))
+        return RestartPreview(
+            await self._ask({"preview_restart": restart_for_host(name_in(step), from_failure=from_failure)})
+        )
 
     async def resume(self, reason: str = "", *, same_as: int | None = None, as_new: bool = False) -> Status:
         """Resumes the run if it is paused or quarantined.
@@ -864,18 +891,22 @@ class AsyncRun(_AsyncChanges[Status], AsyncStreamMethods, AsyncRequestMethods, G
         text = self._connection.send(f"the output of step {name}", output, converter)
         return await self._change({"complete_step": {"step": name, "output": text, "by": by, "reason": reason}})
 
-    async def fail_step(self, step: str, code: str, message: str = "", *, by: str = "", reason: str = "") -> Status:
+    async def fail_step(
+        self, step: Step[Any, Any] | str, code: str, message: str = "", *, by: str = "", reason: str = ""
+    ) -> Status:
         """Marks a step that waits for a person's decision as failed, so that the workflow gets `StepFailed`.
 
         Args:
-            step: The name of the step, or its entry in the journal, such as "#3".
+            step: The step, its name, or its entry in the journal, such as "#3".
             code: The code of the failure.
             message: Its message.
             by: The name of the person who has decided.
             reason: The reason, which is stored with the run.
         """
         failure: wire.GivenFailure = {"code": code, "message": message}
-        return await self._change({"fail_step": {"step": step, "failure": failure, "by": by, "reason": reason}})
+        return await self._change(
+            {"fail_step": {"step": name_in(step), "failure": failure, "by": by, "reason": reason}}
+        )
 
     def _read_output(self, text: str) -> Out:
         output: Out = decode(text, self._workflow._output if self._workflow else OWN_CLASS)
@@ -1052,7 +1083,7 @@ class AsyncSchedule:
         """
         warn_of_unknown("the update of a schedule", changes, ScheduleChanges)
         others = {name: value for name, value in changes.items() if name != "input"}
-        settings: wire.ScheduleSettings = options_for_host(others)
+        settings: wire.ScheduleSettings = options_for_host({**others, "starting": first_time(changes.get("starting"))})
         if "input" in changes:
             has_type = self._workflow and not changes.get("input_is_template")
             converter = self._workflow._input if self._workflow and has_type else OWN_CLASS

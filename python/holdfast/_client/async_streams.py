@@ -11,7 +11,7 @@ from typing import Any
 
 from .._host import wire
 from .._inputs import T
-from .._names import Readable
+from .._names import Readable, name_in, named
 from .._results import StreamBatch, StreamInfo, StreamToken
 from .._time import EPOCH, Duration, ms
 from .._values import decode
@@ -27,14 +27,14 @@ class AsyncStreamMethods:
         raise NotImplementedError
 
     async def read(
-        self, stream: Readable[T], *, after: str | None = None, follow: bool = True
+        self, stream: Readable[T] | str, *, after: str | None = None, follow: bool = True
     ) -> AsyncIterator[StreamBatch[T]]:
         """Yields the batches of a stream in their order, each once, also over a failover.
 
         The loop ends after the last batch of a run that has ended, however it has ended. You may leave it at any time.
 
         Args:
-            stream: The name and the type of the pieces.
+            stream: The name and the type of the pieces. With only a name, they are plain JSON.
             after: The position of a batch, or of a request (`SentRequest.stream_position`). By default, reading begins
                 with the oldest batch that is kept.
             follow: With False, the loop ends once it has got all that the stream has at the moment.
@@ -53,6 +53,7 @@ class AsyncStreamMethods:
                 print(batch.position, *batch.pieces)
             ```
         """
+        stream = named(Readable, stream)
         is_truncated = False
         while True:
             call = self._call({"read": {"stream": stream.name, "after": after, "wait": follow}})
@@ -77,28 +78,28 @@ class AsyncStreamMethods:
         """Lists the streams to which the current generation of the run has emitted."""
         return list(map(StreamInfo, await self._connection.ask_async(self._call({"streams": {}}))))
 
-    async def stream_token(self, stream: Readable[Any], *, valid_for: Duration | None = None) -> StreamToken:
+    async def stream_token(self, stream: Readable[Any] | str, *, valid_for: Duration | None = None) -> StreamToken:
         """Returns a token with which a web page reads this one stream from a node, without an API key.
 
         Args:
-            stream: The stream.
+            stream: The stream, or its name.
             valid_for: How long the token lasts, at most 24 hours. The default is an hour. It also ends with the API key
                 of this client.
 
         Raises:
             ClientError: The cluster has no API keys, or there is no such run.
         """
-        call = self._call({"stream_token": {"stream": stream.name, "valid_for_ms": ms(valid_for)}})
+        call = self._call({"stream_token": {"stream": name_in(stream), "valid_for_ms": ms(valid_for)}})
         created: wire.StreamToken = await self._connection.ask_async(call)
         return StreamToken(created["token"], EPOCH + timedelta(milliseconds=created["expires_ms"]))
 
-    async def watch(self, view: Readable[T]) -> AsyncIterator[T]:
+    async def watch(self, view: Readable[T] | str) -> AsyncIterator[T]:
         """Yields the value of a view as soon as it has one, and then each new value, until the run has ended.
 
         A value that is replaced before the loop asks for the next one is skipped. You may leave the loop at any time.
 
         Args:
-            view: The name and the type of the value.
+            view: The name and the type of the value. With only a name, the value is plain JSON.
 
         Raises:
             ClientError: The kind is `NOT_FOUND` if there is no such run.
@@ -111,6 +112,7 @@ class AsyncStreamMethods:
                     break
             ```
         """
+        view = named(Readable, view)
         tag = None
         while True:
             call = self._call({"watch": {"name": view.name, "after": tag}})

@@ -6,8 +6,9 @@ Then run `UPDATE=1 make test-python ONLY=made_from`.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Generator, Sequence
-from datetime import datetime
+from datetime import date, datetime
 from typing import Any, Generic, Literal, Self, Unpack, cast, overload
 
 from .._definitions.entities import EntityType, Handler, State, entity_type_of
@@ -17,7 +18,7 @@ from .._errors import ClientError, ErrorKind, HostError
 from .._host import wire
 from .._ids import Id, id_text
 from .._inputs import In, Out, T
-from .._names import Readable, Request, Signal
+from .._names import Readable, Request, Signal, name_in, named
 from .._options import (
     CollectOptions,
     RunFilter,
@@ -44,7 +45,7 @@ from .._results import (
     ScheduleDescription,
     Status,
 )
-from .._time import Duration, ms, seconds
+from .._time import Duration, first_time, ms, seconds, zone_of
 from .._values import OWN_CLASS, decode
 from .connection import Codec, Connection, Path
 from .requests import RequestMethods, SentRequest
@@ -53,6 +54,9 @@ from .streams import StreamMethods
 IfEnded = Literal["return_result", "reject", "new_generation", "retry_failed"]
 
 _EXPLAINED_WITHIN_S = 1
+_GAVE_UP = re.compile(r"paused: [^:]+ gave up after ")
+_AFTER_GIVING_UP = 'resume the run to try again, or write hf.Retry(…, then="fail") to get StepFailed in the workflow'
+_NO_INPUT = "; the call has an ID but no input, so write both, as in start(workflow, 'order-7', input)"
 
 
 class Client:
@@ -102,7 +106,7 @@ class Client:
 
     def start(
         self,
-        workflow: Workflow[In, Out],
+        workflow: Workflow[In, Out] | str,
         id: Id,
         input: In = None,  # type: ignore[assignment]
         *,
@@ -121,7 +125,7 @@ class Client:
         that run, which has the ID of its first start. A repeat returns the same run.
 
         Args:
-            workflow: The workflow.
+            workflow: The workflow, or its name. With a name, the output is plain JSON.
             id: The ID of the run. Derive it from your own data, such as the number of an order.
             input: The input of the workflow.
             at: The time at which the run begins. By default it begins now.
@@ -145,13 +149,14 @@ class Client:
             BadValue: The input does not match its type, or cannot be stored as JSON without a change.
             ValueError: `overlap` is none of these rules.
         """
+        workflow = named(Workflow, workflow)
         start = self._start_fields(workflow, id, input, if_ended, options)
         start |= self._further_start_fields(at, overlap, signal, signal_id, request, traceparent)
         return Run(self._connection, self._connection.ask({"start": start}), workflow)
 
     def execute(
         self,
-        workflow: Workflow[In, Out],
+        workflow: Workflow[In, Out] | str,
         id: Id,
         input: In = None,  # type: ignore[assignment]
         *,
@@ -171,7 +176,7 @@ class Client:
         the caller stops waiting.
 
         Args:
-            workflow: The workflow.
+            workflow: The workflow, or its name. With a name, the output is plain JSON.
             id: The ID of the run. Repeating the call with it starts no second run, and returns the same output.
             input: The input of the workflow.
             at: The time at which the run begins. By default it begins now.
@@ -195,6 +200,7 @@ class Client:
             assert client.execute(checkout, "checkout-9", "9") == Receipt("receipt-9")
             ```
         """
+        workflow = named(Workflow, workflow)
         start = self._start_fields(workflow, id, input, if_ended, options)
         start |= self._further_start_fields(at, overlap, signal, signal_id, request, traceparent)
         connection = self._connection
@@ -206,7 +212,7 @@ class Client:
 
     def collect(
         self,
-        workflow: Workflow[list[T], Out] | Workflow[Sequence[T], Out],
+        workflow: Workflow[list[T], Out] | Workflow[Sequence[T], Out] | str,
         id: Id,
         item: T,
         *,
@@ -221,7 +227,7 @@ class Client:
         Each item is in exactly one run. Repeating the call adds nothing, and returns the same run.
 
         Args:
-            workflow: A workflow whose input is a list.
+            workflow: A workflow whose input is a list, or its name.
             id: The ID of the item. With several partitions, it has to begin with the serial key and `~`.
             item: One element of the list, of up to 256 KiB.
             serial_key: Each key has lists of its own, whose runs run one after another.
@@ -245,6 +251,7 @@ class Client:
             client.collect(export, "crm~order-9", "9", serial_key="crm", max_items=100, max_wait=5)
             ```
         """
+        workflow = named(Workflow, workflow)
         _refuse_entity(workflow)
         warn_of_unknown("the item", options, CollectOptions)
         start: wire.NewRun = options_for_host(options)
@@ -276,7 +283,7 @@ class Client:
             client.run("order-7", request="event-1138").signal(APPROVAL, True)
             ```
         """
-        return Run(self._connection, id, workflow, request)
+        return Run(self._connection, id, workflow and named(Workflow, workflow), request)
 
     @overload
     def entity(
@@ -285,7 +292,7 @@ class Client:
     @overload
     def entity(
         self,
-        workflow: Workflow[In, Out],
+        workflow: Workflow[In, Out] | str,
         id: Id,
         input: In = ...,
         *,
@@ -295,7 +302,7 @@ class Client:
     ) -> Run[Out]: ...
     def entity(
         self,
-        workflow: type[Any] | Workflow[Any, Any],
+        workflow: type[Any] | Workflow[Any, Any] | str,
         id: Id,
         input: Any = None,
         *,
@@ -309,7 +316,7 @@ class Client:
 
         Args:
             workflow: A class with the decorator `@entity`, for which the handle is an `Entity`, or a workflow that
-                calls `Cx.receive`.
+                calls `Cx.receive`, or its name.
             id: The ID of the run, such as "cart-7". Entities of different classes need different IDs.
             input: Only for a workflow: its input, of up to 256 KiB. It is ignored while the run is open.
             if_ended: Only for a workflow: what happens if the run has ended, as for `Client.start`. By default it
@@ -333,6 +340,7 @@ class Client:
             workflow = Workflow(entity.name)
         elif isinstance(workflow, type):
             raise TypeError(f"the class {workflow.__name__} needs the decorator @entity")
+        workflow = named(Workflow, workflow)
         start = self._start_fields(workflow, id, input, if_ended, options)
         start["traceparent"] = traceparent
         if entity:
@@ -438,13 +446,13 @@ class Client:
 
     def create_schedule(
         self,
-        workflow: Workflow[In, Any],
+        workflow: Workflow[In, Any] | str,
         name: str,
         input: In = None,  # type: ignore[assignment]
         *,
         cron: str | None = None,
         every: Duration | None = None,
-        starting: str | None = None,
+        starting: datetime | date | str | None = None,
         zone: str = "",
         overlap: Literal["skip", "queue", "allow", "cancel"] = "skip",
         catch_up: Duration | None = None,
@@ -457,13 +465,14 @@ class Client:
         If the schedule exists, its definition is replaced, and settings that you leave out get their defaults.
 
         Args:
-            workflow: The workflow of the runs.
+            workflow: The workflow of the runs, or its name.
             name: The name of the schedule. The ID of each run is this name and its time.
             input: The input of each run.
             cron: The times as a cron expression. A schedule needs this or `every`.
             every: The times as an interval.
-            starting: The first time of an interval, such as "2027-01-08T09:00:00".
-            zone: The time zone of `cron` or `starting`, such as "Europe/Berlin". The default is UTC.
+            starting: The first time of an interval, such as "2027-01-08T09:00:00". Without an offset, it is in `zone`.
+            zone: The time zone of `cron` or `starting`, such as "Europe/Berlin". The default is the `ZoneInfo` of
+                `starting`, or else UTC.
             overlap: What happens to a time that comes while an earlier run is open. "skip" starts no run, "queue"
                 starts it after that one, "allow" starts it at once, and "cancel" cancels the earlier one first.
             catch_up: How late a run may start, for example after an outage. The default is 10 minutes.
@@ -477,6 +486,7 @@ class Client:
             client.create_schedule(checkout, "weekly", "7", cron="0 9 * * MON", zone="Europe/Berlin")
             ```
         """
+        workflow = named(Workflow, workflow)
         warn_of_unknown("the schedule", options, StartOptions)
         # The placeholders of a template are strings where its runs have other types.
         converter = OWN_CLASS if input_is_template else workflow._input
@@ -488,8 +498,8 @@ class Client:
             "input": self._connection.send(f"the input of schedule {name}", input, converter),
             "input_is_template": input_is_template,
             "cron": cron,
-            "starting": starting,
-            "zone": zone,
+            "starting": first_time(starting),
+            "zone": zone or zone_of(starting),
             "overlap": overlap,
         }
         created = self._connection.ask({"schedule": {"name": name, "call": {"set": settings}}})
@@ -503,7 +513,7 @@ class Client:
             workflow: Its workflow, so that a new input is checked against its type.
             request: An idempotency key. A change that is repeated with the same one has no further effect.
         """
-        return Schedule(self._connection, name, workflow, request)
+        return Schedule(self._connection, name, workflow and named(Workflow, workflow), request)
 
     def schedules(self) -> list[ScheduleDescription]:
         """Lists all schedules."""
@@ -524,7 +534,11 @@ class Client:
     ) -> wire.NewRun:
         _refuse_entity(workflow)
         warn_of_unknown("the start", options, StartOptions)
-        text = self._connection.send(f"the input of workflow {workflow.name}", input, workflow._input)
+        if not isinstance(id, Id):
+            advice = f"the ID of the run comes before its input, as in start({workflow.name}, 'order-7', input)"
+            raise TypeError(f"an ID is a string, an integer or a UUID, and not of type {type(id).__name__}; {advice}")
+        what = f"the input of workflow {workflow.name}"
+        text = self._connection.send(what, input, workflow._input, _NO_INPUT if input is None else "")
         fields: wire.NewRun = options_for_host(options)
         return fields | {"workflow": workflow.name, "id": id_text(id), "input": text, "if_ended": if_ended}
 
@@ -606,25 +620,25 @@ class _Changes(Generic[Out]):
         """
         return self._change({"resume": {"reason": reason}})
 
-    def retry(self, step: str | None = None) -> Out:
+    def retry(self, step: Step[Any, Any] | str | None = None) -> Out:
         """Begins the next attempts of failing steps now, instead of after their delays.
 
         Args:
-            step: The name of a step, to retry only this one.
+            step: A step or its name, to retry only this one.
         """
-        return self._change({"retry": {"step": step}})
+        return self._change({"retry": {"step": name_in(step)}})
 
-    def restart(self, step: str | None = None, *, from_failure: bool = False) -> Out:
+    def restart(self, step: Step[Any, Any] | str | None = None, *, from_failure: bool = False) -> Out:
         """Restarts a run that has ended. By default it starts from the beginning, and repeats all effects.
 
         Completed work that the restart drops happens again with new idempotency keys, unless it has a `key_name`.
 
         Args:
-            step: Restarts from the step with this name, and keeps the results before it.
+            step: Restarts from this step, or the one with this name, and keeps the results before it.
             from_failure: Repeats only what has failed, and keeps the other results. A step that may have happened
                 keeps its idempotency key if it has the same input.
         """
-        return self._change({"restart": restart_for_host(step, from_failure=from_failure)})
+        return self._change({"restart": restart_for_host(name_in(step), from_failure=from_failure)})
 
 
 class Batch(_Changes[dict[str, str | None]]):
@@ -664,15 +678,15 @@ class Batch(_Changes[dict[str, str | None]]):
         return list(self._ask(call, is_preview=True))
 
     def preview_restart(
-        self, step: str | None = None, *, from_failure: bool = False
+        self, step: Step[Any, Any] | str | None = None, *, from_failure: bool = False
     ) -> dict[str, RestartPreview | str]:
         """Returns for each run what `restart` would repeat, or why it cannot be restarted. It changes nothing.
 
         Args:
-            step: Restarts from the step with this name, and keeps the results before it.
+            step: Restarts from this step, or the one with this name, and keeps the results before it.
             from_failure: Repeats only what has failed, and keeps the other results.
         """
-        previews = self._ask({"preview_restart": restart_for_host(step, from_failure=from_failure)})
+        previews = self._ask({"preview_restart": restart_for_host(name_in(step), from_failure=from_failure)})
         return {id: one if isinstance(one, str) else RestartPreview(one) for id, one in previews.items()}
 
     def _change(self, call: wire.RunCall) -> dict[str, str | None]:
@@ -733,6 +747,10 @@ class Run(_Changes[Status], StreamMethods, RequestMethods, Generic[Out]):
             if not timeout:
                 raise  # the caller only polls
             raise TimeoutError(f"gave up waiting for run {self.id}: {self._explain_delay()}") from None
+        except ClientError as error:
+            if error.kind is ErrorKind.HELD and _GAVE_UP.match(error.message):
+                raise ClientError(error.kind, error.code, f"{error.message}; {_AFTER_GIVING_UP}") from None
+            raise
         return self._read_output(text)
 
     def _explain_delay(self) -> str:
@@ -746,12 +764,17 @@ class Run(_Changes[Status], StreamMethods, RequestMethods, Generic[Out]):
         text = yield from self._connection.awaiting(self._call({"result": {}}))
         return self._read_output(text)
 
-    def view(self, view: Readable[T]) -> T | None:
+    @overload
+    def view(self, view: Readable[T]) -> T | None: ...
+    @overload
+    def view(self, view: str) -> Any: ...
+    def view(self, view: Readable[Any] | str) -> Any:
         """Returns the last value that the run has published for a view, or None.
 
         Args:
-            view: The name and the type of the value.
+            view: The name and the type of the value. With only a name, the value is plain JSON.
         """
+        view = named(Readable, view)
         text = self._ask({"view": {"name": view.name}})
         return None if text is None else decode(text, view._reader)
 
@@ -794,14 +817,18 @@ class Run(_Changes[Status], StreamMethods, RequestMethods, Generic[Out]):
         """
         return list(map(FailedAttempt, self._ask({"failed_attempts": {"generation": generation}})))
 
-    def preview_restart(self, step: str | None = None, *, from_failure: bool = False) -> RestartPreview:
+    def preview_restart(
+        self, step: Step[Any, Any] | str | None = None, *, from_failure: bool = False
+    ) -> RestartPreview:
         """Returns the effects that `restart` would repeat, and changes nothing.
 
         Args:
-            step: Restarts from the step with this name, and keeps the results before it.
+            step: Restarts from this step, or the one with this name, and keeps the results before it.
             from_failure: Repeats only what has failed, and keeps the other results.
         """
-        return RestartPreview(self._ask({"preview_restart": restart_for_host(step, from_failure=from_failure)}))
+        return RestartPreview(
+            self._ask({"preview_restart": restart_for_host(name_in(step), from_failure=from_failure)})
+        )
 
     def resume(self, reason: str = "", *, same_as: int | None = None, as_new: bool = False) -> Status:
         """Resumes the run if it is paused or quarantined.
@@ -859,18 +886,20 @@ class Run(_Changes[Status], StreamMethods, RequestMethods, Generic[Out]):
         text = self._connection.send(f"the output of step {name}", output, converter)
         return self._change({"complete_step": {"step": name, "output": text, "by": by, "reason": reason}})
 
-    def fail_step(self, step: str, code: str, message: str = "", *, by: str = "", reason: str = "") -> Status:
+    def fail_step(
+        self, step: Step[Any, Any] | str, code: str, message: str = "", *, by: str = "", reason: str = ""
+    ) -> Status:
         """Marks a step that waits for a person's decision as failed, so that the workflow gets `StepFailed`.
 
         Args:
-            step: The name of the step, or its entry in the journal, such as "#3".
+            step: The step, its name, or its entry in the journal, such as "#3".
             code: The code of the failure.
             message: Its message.
             by: The name of the person who has decided.
             reason: The reason, which is stored with the run.
         """
         failure: wire.GivenFailure = {"code": code, "message": message}
-        return self._change({"fail_step": {"step": step, "failure": failure, "by": by, "reason": reason}})
+        return self._change({"fail_step": {"step": name_in(step), "failure": failure, "by": by, "reason": reason}})
 
     def _read_output(self, text: str) -> Out:
         output: Out = decode(text, self._workflow._output if self._workflow else OWN_CLASS)
@@ -1047,7 +1076,7 @@ class Schedule:
         """
         warn_of_unknown("the update of a schedule", changes, ScheduleChanges)
         others = {name: value for name, value in changes.items() if name != "input"}
-        settings: wire.ScheduleSettings = options_for_host(others)
+        settings: wire.ScheduleSettings = options_for_host({**others, "starting": first_time(changes.get("starting"))})
         if "input" in changes:
             has_type = self._workflow and not changes.get("input_is_template")
             converter = self._workflow._input if self._workflow and has_type else OWN_CLASS

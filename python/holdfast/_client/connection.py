@@ -9,11 +9,11 @@ from collections.abc import Callable, Generator
 from functools import partial
 from typing import Any, ClassVar, NamedTuple, Protocol
 
-from .._context import current_attempt
+from .._context import current_attempt, warn_once
 from .._errors import ClientError, ErrorKind, HostError
 from .._host import wire
 from .._host.pipe import Pipe, error_frame
-from .._places import describe
+from .._places import describe, place_of
 from .._step.threads import in_thread, threads
 from .._time import Duration, seconds
 from .._values import BadValue, Converter, encode, warn_of_losses
@@ -54,12 +54,12 @@ class Codec(Protocol):
 class _RefusedValue(BadValue, ClientError):
     """A node would refuse some of these values too, so a program may expect either class."""
 
-    def __init__(self, what: str, cause: BadValue) -> None:
+    def __init__(self, what: str, cause: BadValue, advice: str = "") -> None:
         self.path = cause.path
         self.kind = ErrorKind.REFUSED
         self.code = "HF3002"
-        self.message = f"{what} cannot be sent: {cause}"
-        self.args = (what, cause)
+        self.message = f"{what} cannot be sent: {cause}{advice}"
+        self.args = (what, cause, advice)
 
     def __str__(self) -> str:
         return self.message
@@ -142,15 +142,21 @@ class Connection:
             pipe.abandon(answer)
 
     def awaiting(self, call: wire.ClientCall) -> Generator[Any, None, Any]:
-        """For `__await__`, which both kinds of clients have."""
+        """A program that awaits the run of a blocking client has probably meant to await only its start."""
+        advice = "use hf.AsyncClient in async code, or remove the `await`, because Client has started the run already"
+        warn_once("the `await` at %s waits for the end of the run; %s", place_of(), advice)
+        return self.awaiting_async(call)
+
+    def awaiting_async(self, call: wire.ClientCall) -> Generator[Any, None, Any]:
         return self.ask_async(call, may_take_long=True).__await__()
 
-    def send(self, what: str, value: object, converter: Converter) -> str:
+    def send(self, what: str, value: object, converter: Converter, advice: str = "") -> str:
+        """`advice` ends the message for a value that is refused."""
         pipe = self._open_pipe()
         try:
             encoded = encode(value, converter, has_codec=pipe.has_codec if pipe else self.has_codec)
         except BadValue as cause:
-            raise _RefusedValue(what, cause) from None
+            raise _RefusedValue(what, cause, advice) from None
         warn_of_losses(what, encoded)
         return repeatable(encoded)
 

@@ -13,7 +13,7 @@ from .._errors import Fail, Stopped
 from .._host import wire
 from .._host.pipe import Pipe
 from .._inputs import T
-from .._names import Stream
+from .._names import Stream, named
 from .._time import Duration, seconds
 from .._values import OWN_CLASS, BadValue, Converter, converter_for, decode, send
 from .django import DjangoConnections
@@ -227,28 +227,28 @@ class Attempt:
         text = self._output_of_step()
         return None if text is None else decode(text, converter_for(kind))
 
-    def emit(self, stream: Stream[T], piece: T) -> None:
+    def emit(self, stream: Stream[T] | str, piece: T) -> None:
         """Adds a piece to a stream, which `Run.read` reads. It returns at once, unless 1 MiB is unsent.
 
         Pieces are stored in batches, in their order, and before the result of the attempt. The first batch of a later
         attempt is marked with `StreamBatch.is_retry`.
 
         Args:
-            stream: The name and the type of the pieces.
+            stream: The name and the type of the pieces, or only its name.
             piece: The piece, of up to 256 KiB.
 
         Raises:
             Fail: This piece or an earlier one cannot be stored. The code is `NOT_EMITTED`.
             Stopped: The attempt has to stop.
         """
-        if room := self._emit(stream, piece):
+        if room := self._emit(named(Stream, stream), piece):
             room.result()
 
-    async def emit_async(self, stream: Stream[T], piece: T) -> None:
+    async def emit_async(self, stream: Stream[T] | str, piece: T) -> None:
         """Adds a piece to a stream like `Attempt.emit`, without ever blocking the event loop of an async step.
 
         Args:
-            stream: The name and the type of the pieces.
+            stream: The name and the type of the pieces, or only its name.
             piece: The piece, of up to 256 KiB.
 
         Example:
@@ -265,7 +265,7 @@ class Attempt:
                 await cx.step(compile_all, ["main.c", "shop.c"])
             ```
         """
-        if room := self._emit(stream, piece):
+        if room := self._emit(named(Stream, stream), piece):
             await asyncio.wrap_future(room)
 
     def traceparent(self) -> str:

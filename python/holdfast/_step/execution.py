@@ -31,6 +31,7 @@ from .unanswered import is_unanswered
 from .variables import inherit_variables
 
 THROTTLED_BY_DEFAULT_MS = 60_000
+_NO_OUTPUT = "undo.output is None, because an undo also runs if its step has failed; find the effect by undo.key"
 # The names that outcomes have in the logs and metrics of Rust.
 _OUTCOMES = {"retry": "retryable", "fail": "terminal", "crashed": "panicked", "unreadable": "terminal"}
 
@@ -289,6 +290,8 @@ class Execution:
             return {"error": _error_for_host(meant, others, traceback)}
         kind: wire.ErrorKind = "retry" if isinstance(error, Exception) else "crashed"
         failure: wire.CallError = {"kind": kind, "message": describe(error), "traceback": traceback}
+        if _may_have_read_missing_output(self.attempt, error):
+            failure["message"] += f"; {_NO_OUTPUT}"
         if is_unanswered(error):
             failure["is_unanswered"] = True
         return {"error": failure}
@@ -319,6 +322,11 @@ def start_in_loop(loop: asyncio.AbstractEventLoop, executions: list[Execution]) 
 def _cancel_soon(task: asyncio.Task[Any]) -> None:
     with suppress(RuntimeError):  # the program has closed its loop
         task.get_loop().call_soon_threadsafe(task.cancel)
+
+
+def _may_have_read_missing_output(attempt: Attempt, error: BaseException) -> bool:
+    lacks_output = any(isinstance(input, Undo) and input.output is None for input in attempt.inputs.values())
+    return lacks_output and isinstance(error, AttributeError | TypeError) and "NoneType" in text_of(error)
 
 
 def _meant_outcome(errors: list[BaseException]) -> Fail | TryAgain | None:

@@ -10,12 +10,12 @@ from contextlib import suppress
 from itertools import count
 from typing import Any, Generic, Literal, NoReturn, cast
 
-from .._context import log, this_thread
+from .._context import log, this_thread, warn_once
 from .._errors import Cancelled, ChildFailed, Dropped, Fail, StepFailed, WaitFailed, WaitTimedOut, leaves_of
 from .._failures import details_in, fields_of
 from .._host import wire
 from .._inputs import In, T
-from .._places import describe, place_of, place_of_coroutine, text_of, traceback_of
+from .._places import describe, is_from_program, place_of, place_of_coroutine, text_of, traceback_of
 from .._time import ms
 from .._values import (
     BadValue,
@@ -44,6 +44,9 @@ REQUESTS_MAX = 100_000
 _WATCHED_CHARACTERS_MAX = 64 * 1024
 # The operations that get a value from outside, and continue if they cannot read it.
 _WAITS = ("wait", "receive")
+# The operations that have effects outside of the run.
+_WORK = ("step", "map", "child", "request")
+_AFTER_EXCEPTION = "fix the code and resume the run, or raise hf.Fail where a run should fail"
 
 
 class Operation(Future[T], Generic[T]):
@@ -228,12 +231,27 @@ class Function(Loop):
         """Reports what does not stop the run. The host reads nothing after the action that ends the function."""
         actions = list(self.losers.end_turn(is_over=self.is_over)) if self.losers.unread else []
         has_returned = self.is_over and bool(self._requests) and "fail" not in self._requests[-1]["do"]
+        if has_returned and self.open and "fold" not in self._requests[-1]["do"]:
+            self._warn_of_open_work()
         actions += self.oversights.end_turn(has_returned=has_returned, has_closures=bool(self.closures))
         if self.failed_tasks and not self.is_over and (bug := self._take_bug_of_task()):
             reason = f"nothing has awaited it so far: {describe(bug)}"
             actions.append({"warn": {"left_out": "rest of a failed task", "reason": reason}})
         for action in actions:
             self._requests.insert(len(self._requests) - self.is_over, {"at": "", "do": action})
+
+    def _warn_of_open_work(self) -> None:
+        """The usual cause is a task that nothing awaits."""
+        work = [operation for operation in self.open.values() if operation._kind in _WORK]
+        if not work or self.is_silent:
+            return
+        warning = "workflow %s has returned without awaiting %s at %s, which may not run or finish; %s"
+        warn_once(warning, self.workflow, work[0]._what, work[0]._at, "await its task, or cancel it")
+        # An earlier step may only have lost in `asyncio.wait`.
+        of_this_turn = {request.get("op") for request in self._requests}
+        for lost in work:
+            if lost._op in of_this_turn or lost._kind == "request":
+                self.oversights.warn(f"{lost._what} at {lost._at}", "the function has returned without awaiting it")
 
     def _take_bug_of_task(self) -> BaseException | None:
         """Looks at the tasks that have failed in this turn. It is usual to await a `Fail` only later."""
@@ -255,7 +273,8 @@ class Function(Loop):
             if isinstance(bug, asyncio.CancelledError) and self._cancelled is not None:
                 self.end({"fail": {"code": "CANCELLED", "message": self._cancelled}})
             elif bug is not None:
-                self.break_with(describe(bug), bug)
+                has_advice = not self.is_handler and is_from_program(bug)
+                self.break_with(f"{describe(bug)}; {_AFTER_EXCEPTION}" if has_advice else describe(bug), bug)
             elif isinstance(fail := causes[0], Fail):
                 self.end({"fail": fields_of(fail)})
 

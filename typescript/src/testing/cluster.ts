@@ -187,11 +187,11 @@ export class TestCluster extends Client {
    *
    * The retry policy decides what follows. Each call affects one attempt.
    *
-   * @param step A step that a worker of this cluster has.
+   * @param step A step that a worker of this cluster has, or the name of a function of `cx.run` or of a tool's step.
    * @throws {TypeError} No worker of this cluster has the step.
    */
-  async failAfter(step: AnyStep): Promise<void> {
-    await this.control({ fail_after: { step: this.#registered(step) } });
+  async failAfter(step: AnyStep | string): Promise<void> {
+    await this.control({ fail_after: { step: this.#nameOf(step) } });
   }
 
   /**
