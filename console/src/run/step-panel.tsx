@@ -11,9 +11,9 @@ import { CopyButton } from '../components/copy-button';
 import { Loaded } from '../components/loaded';
 import { Payload } from '../components/payload';
 import { RunLink } from '../components/run-table';
-import { Ago, Duration, Until } from '../components/time';
+import { Ago, Duration, now, Until } from '../components/time';
 import { placeHref, type RunPlace } from '../lib/links/run-link';
-import { itemsText } from '../lib/run/attempts';
+import { itemsText, overdueText } from '../lib/run/attempts';
 import { intentDetail, targetOf } from '../lib/run/journal';
 import { type PayloadSource, payloadIn, payloadsOf } from '../lib/timeline/lane-payloads';
 import { type Lane, laneStatus } from '../lib/timeline/timeline';
@@ -100,6 +100,18 @@ export function StepPanel({ run, rows, lanes, place, isCut }: Props) {
   );
 }
 
+function Due({ state, kind, at }: { state: string; kind: Lane['kind']; at: string }) {
+  const isRunning = state === 'leased';
+  const overdue = isRunning && overdueText(at, now.value);
+  if (overdue) return <span>{overdue}</span>;
+  const next = kind === 'step' ? 'next try' : 'ends';
+  return (
+    <span>
+      {isRunning ? 'times out' : next} <Until at={at} />
+    </span>
+  );
+}
+
 function Status({ run, lane }: { run: Run; lane: Lane }) {
   const { kind, name, intent, items, error } = lane;
   const target = targetOf(intent);
@@ -110,11 +122,7 @@ function Status({ run, lane }: { run: Run; lane: Lane }) {
       <p class="run-facts">
         {kind === 'undo' && <span>undo {name}</span>}
         <Badge {...laneStatus(lane)} />
-        {open?.due && !lane.stuckAs && (
-          <span>
-            {kind === 'step' ? 'next try' : 'ends'} <Until at={open.due} />
-          </span>
-        )}
+        {open?.due && !lane.stuckAs && <Due state={open.state} kind={kind} at={open.due} />}
         {from && (
           <>
             <span>

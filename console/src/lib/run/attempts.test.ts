@@ -13,6 +13,8 @@ test('an open step says how it stands and when it continues', () => {
   expect(text({ state: 'backoff', due, last_error: 'connection refused' })).toBe(
     'charge: attempt 9 failed, retrying in 11 s: connection refused',
   );
+  expect(text({ state: 'leased', due })).toBe('charge: attempt 9 running');
+  expect(text({ state: 'leased', due: '2026-03-01T09:29:48Z' })).toBe('charge: attempt 9 overdue for 12 s');
   expect(text({ state: 'wait', due })).toBe('charge: waiting · expires in 11 s');
   expect(text({ state: 'wait' })).toBe('charge: waiting');
   expect(text({ state: 'waits_for_limit', limits: ['payments'] })).toBe('charge: waiting for limit payments');

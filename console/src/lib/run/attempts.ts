@@ -43,6 +43,12 @@ export function nameOf(step: Attempted): string {
   return 'undo' in step ? step.undo : step.name;
 }
 
+/** `overdue for 12 s`, if a running attempt has passed its timeout. */
+export function overdueText(timeout: string | null, now: number): string | undefined {
+  const late = timeout ? now - Date.parse(timeout) : 0;
+  return late > 0 ? `overdue for ${formatDuration(late)}` : undefined;
+}
+
 /** `charge-payment: attempt 9 failed, retrying in 11 s: connection refused`. */
 export function openStepText(
   { name, state, attempt, due, limits, last_error, items }: OpenStep,
@@ -50,7 +56,7 @@ export function openStepText(
 ) {
   const left = due && formatDuration(Date.parse(due) - now);
   const texts: Record<string, string> = {
-    leased: `attempt ${attempt} running`,
+    leased: `attempt ${attempt} ${overdueText(due, now) ?? 'running'}`,
     backoff: `attempt ${attempt} failed, retrying in ${left}`,
     polling: `polling, the next attempt in ${left}`,
     waits_for_limit: `waiting for limit ${limits.join(', ')}`,
