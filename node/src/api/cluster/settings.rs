@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use tokio::time::{Instant, sleep};
 use tonic::{Request, Response, Status};
 
 use holdfast_codec::wire;
@@ -46,6 +47,7 @@ use crate::{
 
 /// How long a call waits until other nodes hold the feature level, too.
 const REMOTE_HOLD_MAX: Duration = Duration::from_secs(2);
+const REMOTE_HOLD_RETRY: Duration = Duration::from_millis(250);
 
 /// How long a call waits until other nodes have looked for a file of this one.
 const FIND_MARK_MAX: Duration = Duration::from_secs(3);
@@ -532,7 +534,13 @@ impl ClusterApi {
         }
         let mut is_complete = true;
         if call.hop == Hop::First {
-            let silent = self.hold_elsewhere(&call).await;
+            let began = Instant::now();
+            let mut silent = self.hold_elsewhere(&call).await;
+            // The last step of an upgrade often follows the restart of a node, to which the first call then fails.
+            while !is_held && !silent.is_empty() && began.elapsed() < REMOTE_HOLD_MAX {
+                sleep(REMOTE_HOLD_RETRY).await;
+                silent = self.hold_elsewhere(&call).await;
+            }
             if !is_held && !silent.is_empty() {
                 is_complete = false;
                 let nodes = silent.join(", ");
