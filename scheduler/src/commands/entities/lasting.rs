@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 
 use crate::{
     apply_context::ApplyContext,
-    commands::second_tries::standing,
-    entry::{Certainty, Operation, OperationKind, StepResult, StepSpec},
+    commands::{entities::commit::open_number, second_tries::standing},
+    entry::{Certainty, Commit, Operation, OperationKind, RequestReply, StepResult, StepSpec},
     ids::{OperationNo, RunId, Seq},
     levels,
     reply::{End, Outcome},
@@ -22,6 +22,7 @@ use crate::{
 };
 
 const NAMED_MAX: usize = 8;
+const OWN_MISTAKE: &str = "its handler has made a mistake";
 
 enum Lasting {
     /// It may only have read something.
@@ -195,6 +196,9 @@ pub fn reason_to_hold<R: Rows>(
     operation: &Operation,
     unwritten: &[Operation],
 ) -> Result<Option<String>, Fault> {
+    if let OperationKind::Commit(commit) = &operation.kind {
+        return reason_to_hold_again(context, run, commit);
+    }
     let (OperationKind::Fail { code, message }, Some(entity)) = (&operation.kind, &run.entity)
     else {
         return Ok(None);
@@ -226,14 +230,40 @@ pub fn reason_to_hold<R: Rows>(
     }
     let what = match mistake.filter(|_| has_effect) {
         None => return Ok(None),
-        Some(Mistake::Own) => "its handler has made a mistake",
+        Some(Mistake::Own) => OWN_MISTAKE,
         Some(Mistake::Passed) => {
             let (code, message) = (code.clone(), truncated(message));
             run.tries.hold_for(End::Failed { code, message });
             "its handler has met the mistake of another run"
         }
     };
-    Ok(Some(truncated(&format!(
+    Ok(Some(reason(what, code, message)))
+}
+
+/// A handler that begins again after a quarantine may make a mistake before its first operation. Its refusal is then a part of
+/// a commit, and what the entity was held for still stands.
+fn reason_to_hold_again<R: Rows>(
+    context: &ApplyContext<'_, R>,
+    run: &Run,
+    commit: &Commit,
+) -> Result<Option<String>, Fault> {
+    let mut open = run.open_requests.list.iter();
+    let Some(resumed) = open.find(|request| request.which_try == WhichTry::Resumed) else {
+        return Ok(None);
+    };
+    for request in &commit.requests {
+        if let Some(RequestReply::Refusal { code, message }) = &request.reply
+            && is_mistake(code)
+            && open_number(context, run, &request.id)? == Some(resumed.number)
+        {
+            return Ok(Some(reason(OWN_MISTAKE, code, message)));
+        }
+    }
+    Ok(None)
+}
+
+fn reason(what: &str, code: &str, message: &str) -> String {
+    truncated(&format!(
         "{what} after a step that no undo takes back: [{code}] {message}"
-    ))))
+    ))
 }

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use super::{retire_if_withdrawn, store};
 use crate::{
     apply_context::ApplyContext,
-    entry::{RequestReply, SettleOutgoing},
-    ids::OperationNo,
+    entry::{Operation, OperationKind, RequestReply, SettleOutgoing},
+    ids::{Generation, OperationNo, Seq},
     levels, losses,
-    rows::{Fault, Key, ReadRows, Row, Rows, TypedRows},
+    rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows, TypedRows},
     time::Timestamp,
     values::{
         outgoing::{OutgoingKey, OutgoingRequest, TIMED_OUT, UNANSWERED},
@@ -101,22 +101,46 @@ pub(super) fn settle<R: Rows>(
     retire_if_withdrawn(context, request, command)
 }
 
-/// The restart of a workflow requests it again, but an entity may have committed the handler that has sent it.
+/// The restart of a workflow requests it again, unless it had lost a race. An entity may have committed the handler that
+/// has sent it.
 fn report_unseen_reply<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     request: &OutgoingRequest,
 ) -> Result<(), Fault> {
-    let sender = views::run(context, &request.sender)?;
-    let owner = match sender
-        .as_ref()
-        .filter(|sender| sender.is_entity() && context.level >= levels::REPLIES_OF_LOSERS_REPORTED)
-    {
-        Some(AnyRun::Live(run)) => (&**run).into(),
-        Some(AnyRun::Final(run)) if !run.forgotten => (&**run).into(),
-        Some(AnyRun::Final(_)) | None => return Ok(()),
+    if context.level < levels::REPLIES_OF_LOSERS_REPORTED {
+        return Ok(());
+    }
+    let Some(sender) = views::run(context, &request.sender)? else {
+        return Ok(());
     };
+    let (owner, generation) = match &sender {
+        AnyRun::Live(run) => ((&**run).into(), run.generation),
+        AnyRun::Final(run) if !run.forgotten => ((&**run).into(), run.generation),
+        AnyRun::Final(_) => return Ok(()),
+    };
+    if !sender.is_entity() && !has_lost_race(context, request, generation)? {
+        return Ok(());
+    }
     let warning = Warning::of_unseen_reply(&request.spec.run, &request.spec.name);
     losses::add_warnings(context, owner, &[], &[warning])
+}
+
+fn has_lost_race(
+    rows: &impl ReadRows,
+    request: &OutgoingRequest,
+    generation: Generation,
+) -> Result<bool, Fault> {
+    let names_it = |operation: &Operation| matches!(&operation.kind, OperationKind::Withdraw(losers) if losers.operations.contains(&request.source.operation));
+    let first = Key::Journal(request.sender.clone(), generation, Seq(0));
+    let mut has_lost = false;
+    rows.scan(
+        &KeyRange::starting_at(first, PrefixDepth::Two),
+        &mut |_, row| {
+            has_lost = matches!(row, Row::Journal(row) if row.operations.iter().any(names_it));
+            !has_lost
+        },
+    )?;
+    Ok(has_lost)
 }
 
 /// Whether a restart has repeated a request under its old ID, only to learn that the termination had withdrawn it.
