@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, Literal, TypedDict, cast
+from typing import TYPE_CHECKING, Any, Literal, TypedDict, cast
 
 from ._context import warn_once
 from ._host import wire
@@ -13,6 +13,9 @@ from ._ids import Id, id_text
 from ._inputs import T
 from ._places import place_of
 from ._time import Duration, ms
+
+if TYPE_CHECKING:
+    from ._definitions.steps import Step
 
 Attributes = Mapping[str, str | int | bool]
 """Up to eight values by which `Client.runs` finds a run."""
@@ -136,7 +139,6 @@ class StepOptions(MapOptions, total=False):
     at_most_once: bool
 
 
-NOT_FOR_MAPS = ("at_most_once", "heartbeat", "queue", "movable")
 # With these options, another worker may execute a step. So a step whose code only this worker has cannot have them.
 FOR_OTHER_WORKERS = frozenset({"queue", "movable"})
 
@@ -155,8 +157,8 @@ class BranchOptions(TypedDict, total=False):
     tolerate: int
 
 
-class ItemOptions(MapOptions, BranchOptions, total=False):
-    """The options of `Cx.map`.
+class ItemOptions(StepOptions, BranchOptions, total=False):
+    """The options of `Cx.map`. It also has those of `StepOptions`, which apply to each item.
 
     Attributes:
         retry: The retry policy of each item.
@@ -165,7 +167,12 @@ class ItemOptions(MapOptions, BranchOptions, total=False):
         max_in_flight: How many items run at the same time, 64 by default. 0 counts as 1, with a warning.
         enough: The map ends after this many items have succeeded. Items that are still running are stopped.
         tolerate: This many items may fail. One more failure ends the map.
+        undo: The undo of each item, as in `Cx.step`.
+        reconcile: The probe of each item, as in `Cx.step`.
     """
+
+    undo: Step[Any, None]
+    reconcile: Step[Any, Any]
 
 
 class WaitOptions(TypedDict, total=False):

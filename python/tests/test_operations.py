@@ -348,12 +348,37 @@ def test_a_run_warns_about_a_step_that_its_sleeping_function_requests_after_a_ca
     assert warning["left_out"] == "step echo"
 
 
-def test_a_map_names_an_option_of_its_step_that_items_cannot_have(holdfast: Cluster) -> None:
-    @hf.step(heartbeat=5)
-    def resize(number: int) -> None: ...
+def test_a_map_has_the_options_of_a_step_also_in_a_replay(holdfast: Cluster) -> None:
+    discarded: list[int] = []
+
+    @hf.step(queue="gpu", heartbeat=5)
+    def resize(photo: int) -> int:
+        if photo == 3:
+            raise hf.Fail("DARK", "too dark")
+        return photo
+
+    @hf.step
+    def discard(undo: hf.Undo[int, int]) -> None:
+        discarded.append(undo.input)
 
     @hf.workflow
     async def album(cx: hf.Cx) -> None:
-        await cx.map(resize, [1])
+        assert await cx.map(resize, [10, 11], undo=discard) == [10, 11]
+        assert await cx.step(resize, 12) == 12
+        await cx.step(echo, "the worker dies here")
+        await cx.map(resize, [2, 3, 4], undo=discard, max_in_flight=1)
 
-    assert "step resize has the option heartbeat, which the items of a map" in reason_of(holdfast, album, resize)
+    holdfast.serve(resize, discard, queue="gpu")
+    holdfast.serve(album, echo)
+    holdfast.crash_worker_after(echo)
+    with pytest.raises(hf.RunFailed, match="item 1: too dark"):
+        holdfast.start(album, "run").result()
+    assert discarded == [3, 2, 11, 10]
+
+
+def test_a_workflow_gathers_more_steps_than_a_run_can_have_open(holdfast: Cluster) -> None:
+    @hf.workflow
+    async def mailing(cx: hf.Cx) -> list[int]:
+        return await asyncio.gather(*(cx.step(echo, reader) for reader in range(1200)))
+
+    assert output_of(holdfast, mailing) == list(range(1200))

@@ -27,8 +27,11 @@ pub const GRANTS_PER_COMMAND_MAX: usize = 128;
 pub const LEASE_AFTER_TIMEOUT: Millis = Millis(5_000);
 /// A driver splits a longer list of operations into several Advances.
 pub const OPERATIONS_PER_ADVANCE_MAX: usize = 128;
-/// The open steps, timers and waits of one run. They are stored in its row.
+/// The open steps of one run, and likewise its timers and its waits. They are stored in its row. Drivers hold further steps
+/// and timers back.
 pub const OPEN_OPERATIONS_MAX: usize = 1_000;
+/// All of these, together with withdrawn steps that have not stopped yet.
+pub const OPERATIONS_IN_ROW_MAX: usize = 4 * OPEN_OPERATIONS_MAX;
 /// The attached children of one run that have not ended. The run has to end all of them before it
 /// ends itself.
 pub const CHILDREN_OPEN_MAX: u32 = 10_000;

@@ -344,3 +344,5 @@ pub const REPLIES_OF_LOSERS_REPORTED: FeatureLevel = RELEASE_0_6_0;
 pub const PROBES_AFTER_FAILURES: FeatureLevel = RELEASE_0_6_0;
 /// An attempt keeps its lease and its places after its timeout, if its worker has `Protocol::KEEPS_OVERDUE_LEASES`.
 pub const OVERDUE_LEASES_KEPT: FeatureLevel = RELEASE_0_6_0;
+/// Steps, timers and waits each have their own bound of open operations.
+pub const OPEN_OPERATIONS_BY_KIND: FeatureLevel = RELEASE_0_6_0;

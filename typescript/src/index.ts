@@ -95,6 +95,7 @@ export type {
   DeliveryOptions,
   HandlerCx,
   InputAnd,
+  ItemOptions,
   Mark,
   OpenWait,
   Operation,

@@ -80,9 +80,6 @@ export interface StepOptions extends AttemptOptions {
   atMostOnce?: boolean | undefined;
 }
 
-/** @internal */
-export const NOT_FOR_MAPS = ["atMostOnce", "heartbeat", "queue", "movable"] as const;
-
 /**
  * With these options, another worker may execute a step. So a step whose code only this worker has cannot have them.
  * @internal
@@ -108,7 +105,7 @@ export interface BranchOptions {
 }
 
 /** The options of {@link Cx.map}. */
-export interface MapOptions extends AttemptOptions, BranchOptions {}
+export interface MapOptions extends StepOptions, BranchOptions {}
 
 /** The options of {@link Cx.receive}. */
 export interface ReceiveOptions {

@@ -568,7 +568,6 @@ describe("mistakes in calls", { concurrency: true }, () => {
     [/queue has to be a string/, "queue: wrong", (cx) => cx.step(echo, 1, { queue: wrong(true) })],
     [/expected a string/, "ask: wrong", (cx) => cx.wait(signal("a", z.boolean()), { ask: wrong(7) })],
     [/cx.step needs what step/, "cx.step(wrong", (cx) => cx.step(wrong<typeof echo>(() => {}))],
-    [/cannot have the option heartbeat/, "cx.map", (cx) => cx.map(echo, [1], wrong({ heartbeat: 5 }))],
     [/maxInFlight is -1/, "maxInFlight", (cx) => cx.branches([() => 1], { maxInFlight: -1 })],
     [/cx.race has got nothing/, "cx.race()", (cx) => cx.race()],
     [/a branch is a function/, "Promise", (cx) => cx.race(wrong<() => 1>(Promise.resolve()))],
@@ -609,4 +608,29 @@ describe("a maxInFlight of 0", () => {
     assert.equal(days, 3);
     assert.equal(warnings().filter(({ message }) => lineIn(message).includes("cx.branches")).length, 1);
   });
+});
+
+test("a workflow awaits more steps than a run can have open", async () => {
+  const readers = Array.from({ length: 1200 }, (_, reader) => reader);
+  const sent = await cluster.outputOf((cx) => Promise.all(readers.map((reader) => cx.step(echo, reader))));
+  assert.deepEqual(sent, readers);
+});
+
+test("a map has the options of a step, also in a replay", async () => {
+  const discarded: number[] = [];
+  const resize = step("resize-on-gpu", { queue: "gpu", heartbeat: "5s" }, (photo: number) => {
+    if (photo === 3) throw new Fail("DARK", "too dark");
+    return photo;
+  });
+  const discard = undo("discard", resize, ({ input }) => void discarded.push(input));
+  await holdfast.serve({ queue: "gpu", steps: [resize, discard] });
+  await holdfast.crashWorkerAfter(checkpoint);
+  const album = async (cx: Cx) => {
+    assert.deepEqual(await cx.map(resize, [10, 11], { undo: discard }), [10, 11]);
+    assert.equal(await cx.step(resize, 12), 12);
+    await cx.step(checkpoint);
+    await cx.map(resize, [2, 3, 4], { undo: discard, maxInFlight: 1 });
+  };
+  await assert.rejects(cluster.outputOf(album, { steps: [checkpoint] }), /item 1: too dark/);
+  assert.deepEqual(discarded, [3, 2, 11, 10]);
 });

@@ -1,7 +1,9 @@
 //! `MapCall`: one step that the workflow function calls for many items.
 //!
 //! A map is one operation in the journal. Its items have the entries after that of the map. The node grants them a few
-//! at a time, and records their outcomes in groups.
+//! at a time, and records their outcomes in groups. A map with options that such items cannot have becomes `ItemSteps`.
+
+mod item_steps;
 
 use std::{
     marker::PhantomData,
@@ -14,9 +16,10 @@ use std::{
 use bytes::Bytes;
 use holdfast_proto::v1::{self, intent, outcome};
 
+use self::item_steps::ItemSteps;
 use super::{
     call::{failure_of, read_output},
-    in_flight,
+    certainty, in_flight,
     map_items::MapItems,
     operation::Operation,
     retry::Retry,
@@ -27,7 +30,7 @@ use crate::{
     digest::{self, Encoded},
     error::{Cancelled, StepFailed},
     journal::Digests,
-    names::Data,
+    names::{Data, Found, Probe, Step, Undo},
     time::millis,
 };
 
@@ -41,8 +44,8 @@ const IN_FLIGHT_MAX: u32 = 1_000;
 /// the items.
 ///
 /// All items run on the worker that executes the workflow function, which has to register the step. They do not count
-/// for its [`slots`](crate::Worker::slots). For steps with an undo, a probe or a queue, use
-/// [`Cx::join_all`](crate::Cx::join_all).
+/// for its [`slots`](crate::Worker::slots). With an undo, a probe, a queue or
+/// [`at_most_once`](Self::at_most_once), each item is a step of its own instead, and costs as much as one.
 ///
 /// ```
 /// # use holdfast::{Cx, Fail, Retry, Step};
@@ -62,6 +65,10 @@ pub struct MapCall<I, O> {
     /// The inputs of all items, until the map has a journal entry.
     inputs: Vec<Bytes>,
     items: u32,
+    /// Set from the first poll on if each item is a step of its own.
+    steps: Option<ItemSteps<O>>,
+    /// Creates them. It is kept here because awaiting a map has no bound on `I`.
+    into_steps: fn(&Operation, v1::MapIntent, Vec<Bytes>) -> ItemSteps<O>,
     types: PhantomData<fn(I) -> O>,
 }
 
@@ -135,6 +142,8 @@ impl<I: Data, O: Data> MapCall<I, O> {
             operation,
             inputs,
             items,
+            steps: None,
+            into_steps: ItemSteps::new::<I>,
             types: PhantomData,
         }
     }
@@ -146,7 +155,7 @@ impl<I: Data, O: Data> MapCall<I, O> {
         self
     }
 
-    fn change_step(self, change: impl FnOnce(&mut v1::StepIntent)) -> Self {
+    pub(super) fn change_step(self, change: impl FnOnce(&mut v1::StepIntent)) -> Self {
         self.change(|map| change(map.step.get_or_insert_default()))
     }
 
@@ -173,6 +182,29 @@ impl<I: Data, O: Data> MapCall<I, O> {
     /// Runs each item under a rate or concurrency limit. If there are several limits, all of them have to admit it.
     pub fn limit(self, name: impl Into<String>) -> Self {
         self.change_step(|step| step.limits.push(name.into()))
+    }
+
+    /// Sends each item to the workers of this queue.
+    pub fn queue(self, name: &str) -> Self {
+        self.change_step(|step| step.queue = name.to_owned())
+    }
+
+    /// Gives each item an undo, as [`Call::undo`](crate::Call::undo) does.
+    pub fn undo(self, undo: Step<Undo<I, O>, ()>) -> Self {
+        self.change_step(|step| step.undo = undo.name().to_owned())
+    }
+
+    /// Does not repeat an item whose worker has died, as [`Call::at_most_once`](crate::Call::at_most_once) does.
+    pub fn at_most_once(self) -> Self {
+        self.change_step(|step| certainty::set(step, v1::Certainty::AtMostOnce))
+    }
+
+    /// Gives each item a probe, as [`Call::reconcile`](crate::Call::reconcile) does.
+    pub fn reconcile(self, probe: Step<Probe<I>, Found<O>>) -> Self {
+        self.change_step(|step| {
+            certainty::set(step, v1::Certainty::Reconcile);
+            step.probe = probe.name().to_owned();
+        })
     }
 
     /// Ends the map once this many items are done, and returns their outputs. Items in progress are then asked to stop,
@@ -216,22 +248,32 @@ impl<I: Data, O: Data> MapCall<I, O> {
 }
 
 impl<I, O> MapCall<I, O> {
+    /// The steps of the items, if each is one. The first call decides that.
+    fn steps(&mut self) -> Option<&mut ItemSteps<O>> {
+        if item_steps::are_needed(&self.operation)
+            && let Some(intent::Kind::Map(map)) = self.operation.kind.take()
+        {
+            let inputs = std::mem::take(&mut self.inputs);
+            self.steps = Some((self.into_steps)(&self.operation, map, inputs));
+        }
+        self.steps.as_mut()
+    }
+
     /// Returns the outcome of the map, and those of its items.
     fn poll_items(&mut self, waker: &Waker) -> Poll<(outcome::Kind, Vec<Option<outcome::Kind>>)> {
         if let Some(refusal) = self.operation.poll_refusal() {
             return refusal.map(|failed| (failed.clone(), vec![Some(failed); self.inputs.len()]));
         }
-        let is_new = self.operation.entry.is_none();
-        let map = self.operation.entry();
-        if is_new {
-            let items = MapItems {
+        if !self.operation.has_begun() {
+            self.operation.begin(Some(MapItems {
                 step: self.operation.key.name.clone(),
                 inputs: std::mem::take(&mut self.inputs),
-            };
-            let mut state = self.operation.state.inner.borrow_mut();
-            state.operations.set_items(map, items);
+            }));
         }
         let kind = ready!(self.operation.poll(waker));
+        let Some(map) = self.operation.entry else {
+            return Poll::Ready((kind, vec![None; self.items as usize])); // it has ended before it had room
+        };
         let mut state = self.operation.state.inner.borrow_mut();
         let first = map.saturating_add(1);
         let entries = first..first.saturating_add(self.items);
@@ -247,16 +289,23 @@ impl<I, O> MapCall<I, O> {
         let step = &key.name;
         let output = match kind {
             Some(kind) => read_output(state, step, kind),
-            None => {
-                let message = "the map was stopped before this item ended".to_owned();
-                Err(StepFailed::new(step, "STOPPED".to_owned(), message, 0))
-            }
+            None => Err(stopped(step)),
         };
-        output.map_err(|failed| StepFailed {
-            message: format!("item {position}: {}", failed.message),
-            item: Some(position),
-            ..failed
-        })
+        output.map_err(|failed| of_item(position, failed))
+    }
+}
+
+/// The failure of an item that has no outcome.
+fn stopped(step: &str) -> StepFailed {
+    let message = "the map was stopped before this item ended".to_owned();
+    StepFailed::new(step, "STOPPED".to_owned(), message, 0)
+}
+
+fn of_item(position: usize, failed: StepFailed) -> StepFailed {
+    StepFailed {
+        message: format!("item {position}: {}", failed.message),
+        item: Some(position),
+        ..failed
     }
 }
 
@@ -265,6 +314,9 @@ impl<I, O: Data> Future for MapCall<I, O> {
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let state = Rc::clone(&self.operation.state);
         state.convert(|| {
+            if let Some(steps) = self.steps() {
+                return steps.poll_outputs(cx);
+            }
             let (kind, items) = ready!(self.poll_items(cx.waker()));
             let is_failure =
                 |kind: &Option<outcome::Kind>| matches!(kind, Some(outcome::Kind::Failed(_)));
@@ -294,6 +346,9 @@ impl<I, O: Data> Future for SettledMapCall<I, O> {
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let state = Rc::clone(&self.0.operation.state);
         state.convert(|| {
+            if let Some(steps) = self.0.steps() {
+                return steps.poll_outcomes(cx);
+            }
             let (kind, items) = ready!(self.0.poll_items(cx.waker()));
             if let outcome::Kind::Cancelled(reason) = kind {
                 return Poll::Ready(Err(Cancelled(reason.message)));

@@ -1,4 +1,5 @@
-//! `Op`, and what all durable operations share: each becomes a journal entry at its first poll.
+//! `Op`, and what all durable operations share: each becomes a journal entry at its first poll, unless it has to
+//! wait for room.
 
 use std::{
     pin::Pin,
@@ -9,7 +10,8 @@ use std::{
 use holdfast_proto::v1::{intent, outcome};
 
 use super::{
-    state::{WaitKind, WorkflowState},
+    map_items::MapItems,
+    state::{Released, Requested, Ticket, WaitKind, WorkflowState},
     step_body::StepBody,
     withdrawal::Dropped,
 };
@@ -40,6 +42,8 @@ pub(super) struct Operation {
     /// The options of the operation, until it has a journal entry.
     pub(super) kind: Option<intent::Kind>,
     pub(super) entry: Option<u32>,
+    /// Set while the operation waits for room, and has no entry.
+    ticket: Option<Ticket>,
     /// The body of a step that can run on this worker.
     pub(super) step_body: Option<StepBody>,
     /// Set when a wait or a receive starts.
@@ -69,6 +73,7 @@ impl Operation {
             digests: Digests::default(),
             kind: Some(kind),
             entry: None,
+            ticket: None,
             step_body: None,
             wait: None,
             waits_forever: false,
@@ -77,33 +82,60 @@ impl Operation {
         }
     }
 
-    /// Returns the journal entry. The first call starts the operation.
-    pub(super) fn entry(&mut self) -> u32 {
-        if let Some(entry) = self.entry {
-            return entry;
-        }
+    pub(super) fn has_begun(&self) -> bool {
+        self.entry.is_some() || self.ticket.is_some()
+    }
+
+    /// Starts the operation, or lets it wait for room. Only a map has items.
+    pub(super) fn begin(&mut self, items: Option<MapItems>) {
         let kind = self.kind.take().expect("an operation starts only once");
         (self.wait, self.waits_forever) = match &kind {
             intent::Kind::Wait(wait) => (Some(WaitKind::Signal), wait.timeout_ms == 0),
             intent::Kind::Receive(receive) => (Some(WaitKind::Request), receive.timeout_ms == 0),
             _ => (None, false),
         };
-        let is_closure = matches!(&kind, intent::Kind::Step(step) if step.inline);
-        let entry = self.state.entry_of(&self.key, self.digests, kind);
-        self.entry = Some(entry);
-        let mut state = self.state.inner.borrow_mut();
-        if let Some(mut body) = self.step_body.take() {
-            if is_closure {
-                body.caller = tracing::Span::current();
-            }
-            state.operations.set_body(entry, body);
+        let mut body = self.step_body.take();
+        if let (intent::Kind::Step(step), Some(body)) = (&kind, &mut body)
+            && step.inline
+        {
+            body.caller = tracing::Span::current();
         }
-        entry
+        let requested = Requested {
+            digests: self.digests,
+            kind,
+            body,
+            items,
+        };
+        match self.state.start_or_hold(&self.key, requested) {
+            Ok(entry) => self.entry = Some(entry),
+            Err(ticket) => self.ticket = Some(ticket),
+        }
+    }
+
+    /// Returns the journal entry of an operation that never waits for room. The first call starts it.
+    pub(super) fn entry(&mut self) -> u32 {
+        if !self.has_begun() {
+            self.begin(None);
+        }
+        self.entry.expect("only steps and timers are held")
     }
 
     pub(super) fn poll(&mut self, waker: &Waker) -> Poll<outcome::Kind> {
-        let entry = self.entry();
+        if self.kind.is_some() {
+            self.begin(None);
+        }
         self.race = self.state.inner.borrow().races.current();
+        if let Some(ticket) = self.ticket {
+            let released = ready!(self.state.poll_held(ticket, waker));
+            self.ticket = None;
+            match released {
+                Released::Started(entry) => self.entry = Some(entry),
+                Released::Ended(outcome) => return Poll::Ready(outcome),
+            }
+        }
+        let Some(entry) = self.entry else {
+            return Poll::Pending; // no operation returns a second outcome
+        };
         let outcome = self.state.take_outcome(entry, waker);
         self.is_over = outcome.is_some();
         outcome.map_or(Poll::Pending, Poll::Ready)
@@ -163,7 +195,10 @@ impl Operation {
 
 impl Drop for Operation {
     fn drop(&mut self) {
-        if let Some(entry) = self.entry {
+        let started = self
+            .ticket
+            .and_then(|ticket| self.state.forget_held(ticket));
+        if let Some(entry) = self.entry.or(started) {
             let dropped = Dropped {
                 entry,
                 is_wait: self.wait.is_some(),

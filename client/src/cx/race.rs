@@ -104,7 +104,7 @@ impl WorkflowState {
         // Combinators such as `FuturesUnordered` poll only the futures that were woken.
         let wakers: Vec<Waker> = match entry {
             Some(entry) => inner.operations.waker(entry).cloned().into_iter().collect(),
-            None => inner.operations.wakers().cloned().collect(),
+            None => inner.all_wakers().cloned().collect(),
         };
         drop(inner);
         for waker in wakers {

@@ -16,7 +16,7 @@ impl Operation {
     /// Returns the failure of a step or a map that nodes would refuse, and `None` for any other operation. Call it before
     /// the operation starts.
     pub(super) fn poll_refusal(&mut self) -> Option<Poll<outcome::Kind>> {
-        if self.entry.is_some() {
+        if self.has_begun() {
             return None;
         }
         let Some(kind) = &self.kind else {

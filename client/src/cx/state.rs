@@ -7,6 +7,7 @@ mod events;
 mod findings;
 mod folded;
 mod handler;
+mod held;
 mod hidden_causes;
 mod keys;
 mod mistakes;
@@ -32,7 +33,10 @@ use holdfast_proto::v1;
 
 #[cfg(feature = "testing")]
 pub(crate) use self::hidden_causes::excerpts;
-pub(super) use self::operations::WaitKind;
+pub(super) use self::{
+    held::{Released, Requested, Ticket},
+    operations::WaitKind,
+};
 use super::{
     payloads::has_hidden_token, race::Races, step_body::FindStepBody, withdrawal::Cleanups,
 };
@@ -116,6 +120,7 @@ pub(crate) struct Inner {
     keys: keys::Keys,
     pub(crate) new_intents: new_intents::NewIntents,
     pub(super) operations: operations::Operations,
+    held: held::Held,
     pub(crate) events: events::Events,
     pub(super) races: Races,
     pub(super) cleanups: Cleanups,
@@ -280,7 +285,17 @@ impl WorkflowState {
             drop(inner);
             panic!("{why}");
         }
-        self.close_newly_dropped_waits(&mut inner);
+        self.add_intent(&mut inner, key, digests, kind)
+    }
+
+    fn add_intent(
+        &self,
+        inner: &mut Inner,
+        key: &OperationKey,
+        digests: Digests,
+        kind: v1::intent::Kind,
+    ) -> u32 {
+        self.close_newly_dropped_waits(inner);
         let entry = inner.journal.next_entry;
         let items = journal::items_of(&kind);
         inner.journal.next_entry = entry.saturating_add(1).saturating_add(items);

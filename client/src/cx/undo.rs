@@ -22,6 +22,11 @@ pub struct Mark(u32);
 
 pub(super) fn mark(state: &WorkflowState) -> Mark {
     let key = state.next_key("cx.mark");
+    // A mark is a place in the journal, and held steps would get theirs behind it.
+    assert!(
+        !state.holds_steps() || state.is_recorded(&key),
+        "cx.mark cannot be set while more than 1,000 steps wait for their outcomes; set it before them, or await them first"
+    );
     let nothing = intent::Kind::Record(Bytes::from_static(b"null"));
     Mark(state.entry_of(&key, Digests::default(), nothing))
 }
@@ -42,7 +47,7 @@ pub(super) async fn undo_to(state: &Rc<WorkflowState>, mark: Mark) -> Result<(),
             .filter_map(|step| operations.withdraw(step));
         awaited.collect()
     };
-    for waker in wakers {
+    for waker in wakers.into_iter().chain(state.undo_held_steps()) {
         waker.wake();
     }
     let undone = Op {

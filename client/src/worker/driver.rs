@@ -476,6 +476,7 @@ impl Driver {
         match polled {
             Polled::Waiting => self.state.warn_of_kept_waits(),
             Polled::Folds(folded) => {
+                self.state.keep_held_steps();
                 self.function = None;
                 self.state.close_waits();
                 self.ending = Some(intent::Kind::Fold(folded));

@@ -15,6 +15,7 @@ mod folds;
 mod handlers;
 mod in_flight;
 mod logs;
+mod many_steps;
 mod maps;
 mod marks;
 mod moving_keys;

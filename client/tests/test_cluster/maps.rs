@@ -164,3 +164,82 @@ async fn a_map_goes_on_until_more_items_have_failed_than_it_tolerates() {
     assert_eq!(with_rules(|map| map.tolerate(1)).await, too_many);
     assert_eq!(with_rules(|map| map.tolerate(1).enough(3)).await, too_many);
 }
+
+const DISCARD: Step<holdfast::Undo<u32, u32>, ()> = Step::new("discard");
+
+/// A gallery whose photo 3 fails. The list has the photos whose undos have run.
+async fn gallery_with_undos<F>(function: fn(Cx, u32) -> F) -> (TestCluster, Arc<Mutex<Vec<u32>>>)
+where
+    F: Future<Output = Result<u32, Fail>> + 'static,
+{
+    let (cluster, discarded) = (TestCluster::new(), Arc::<Mutex<Vec<u32>>>::default());
+    let worker = Worker::new(&cluster.client(), "photos")
+        .app(Arc::clone(&discarded))
+        .workflow(GALLERY, function)
+        .step(RESIZE, async |_: StepCx, photo: u32| {
+            if photo == 3 {
+                return Err("too dark").terminal("DARK");
+            }
+            Ok(photo)
+        })
+        .step(
+            DISCARD,
+            async |cx: StepCx, undo: holdfast::Undo<u32, u32>| {
+                cx.app::<Arc<Mutex<Vec<u32>>>>().lock().push(undo.input);
+                Ok(())
+            },
+        );
+    cluster.spawn(worker).await;
+    (cluster, discarded)
+}
+
+#[tokio::test]
+async fn the_items_of_a_map_with_an_undo_are_undone_after_its_failure() {
+    let (cluster, discarded) = gallery_with_undos(|cx, photos| async move {
+        let map = cx.map(RESIZE, 0..photos).max_in_flight(1).undo(DISCARD);
+        Ok(map.await?.iter().sum())
+    })
+    .await;
+    let client = cluster.client();
+    let Err(RunError::Failed(failed)) = client.start(GALLERY, "gallery-1", 9).result().await else {
+        panic!("the run has not failed");
+    };
+    assert!(failed.message.contains("item 3: too dark"), "{failed:?}");
+    assert_eq!(*discarded.lock(), [3, 2, 1, 0]);
+}
+
+#[tokio::test]
+async fn a_map_of_steps_tolerates_settles_and_ends_early_like_any_other() {
+    let (cluster, _) = gallery_with_undos(|cx, photos| async move {
+        let map = || cx.map(RESIZE, 0..photos).max_in_flight(1).at_most_once();
+        assert_eq!(map().tolerate(1).await?, [0, 1, 2, 4, 5]);
+        assert_eq!(map().enough(4).await?, [0, 1, 2, 4]);
+        let outcomes = map().tolerate(0).settle().await?;
+        let codes = outcomes.iter().filter_map(|item| item.as_ref().err());
+        let codes: Vec<_> = codes.map(|failed| (failed.item, &*failed.code)).collect();
+        let stopped = |item| (Some(item), "STOPPED");
+        assert_eq!(codes, [(Some(3), "DARK"), stopped(4), stopped(5)]);
+        Ok(0)
+    })
+    .await;
+    let client = cluster.client();
+    client
+        .start(GALLERY, "gallery-1", 6)
+        .result()
+        .await
+        .unwrap();
+}
+
+#[tokio::test]
+async fn a_map_whose_failure_is_caught_is_undone_and_one_that_succeeds_stays() {
+    let (cluster, discarded) = gallery_with_undos(|cx, _| async move {
+        cx.map(RESIZE, [10, 11]).undo(DISCARD).await?;
+        let failing = cx.map(RESIZE, 1..9).max_in_flight(1).undo(DISCARD);
+        Ok(u32::from(failing.await.is_err()))
+    })
+    .await;
+    let client = cluster.client();
+    let run = client.start(GALLERY, "gallery-1", 0);
+    assert_eq!(run.result().await.unwrap(), 1);
+    assert_eq!(*discarded.lock(), [2, 1]);
+}

@@ -5,7 +5,7 @@ from typing import Any, Literal
 
 from .._context import warn_once
 from .._host import wire
-from .._options import NOT_FOR_MAPS, limits_of, options_for_host
+from .._options import limits_of, options_for_host
 from .steps import Step
 
 Registered = Mapping[str, Step[Any, Any]]
@@ -14,16 +14,14 @@ _ROLES = {"undo": "it is used as an undo", "probe": "it is used as a probe"}
 _ADVICE = "give the option to its declaration in the workflow's program"
 
 
-def defaults_of(step: Step[Any, Any], registered: Registered, use: Literal["step", "map"]) -> Mapping[str, Any]:
+def defaults_of(step: Step[Any, Any], registered: Registered) -> Mapping[str, Any]:
     """Returns the options of the step, and those of the code that this worker has for its name."""
     code = _code_of(step, registered)
     if code._options is step._options:
         return step._options
     options: dict[str, Any] = {**step._options}
     for name, value in _set_options(code).items():
-        if use == "map" and name in NOT_FOR_MAPS:
-            _warn(step, name, "the items of a map cannot have it; call cx.step for each item")
-        elif name == "limit":
+        if name == "limit":
             options[name] = list(dict.fromkeys(limits_of(options.get(name, ())) + limits_of(value)))
         elif options.get(name) is not None:
             if options_for_host({name: options[name]}) != options_for_host({name: value}):

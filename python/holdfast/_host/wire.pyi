@@ -291,7 +291,7 @@ class Failure(TypedDict):
     # The id of a child run.
     run: str | None
 
-Feature: TypeAlias = Literal["look_ahead", "shutting_down", "watchdog"]
+Feature: TypeAlias = Literal["look_ahead", "shutting_down", "watchdog", "overdue", "processes"]
 
 class Filter(TypedDict):
     attributes: NotRequired[dict[str, Attribute]]
@@ -353,6 +353,10 @@ class GuestCall(TypedDict):
     # The guest does not wait for the answer to this call any more.
     abandon: NotRequired[GuestCallAbandon]
     attempt: NotRequired[GuestCallAttempt]
+    # An attempt has started a child process.
+    started_process: NotRequired[GuestCallStartedProcess]
+    # Ends these processes of an attempt, and what they have started.
+    end_processes: NotRequired[GuestCallEndProcesses]
     # A call that a step makes has the fence of its attempt, and the ID of its run.
     client: NotRequired[GuestCallClient]
     test: NotRequired[GuestCallTest]
@@ -377,12 +381,20 @@ class GuestCallClient(TypedDict):
     fence: NotRequired[str | None]
     run: NotRequired[str | None]
 
+class GuestCallEndProcesses(TypedDict):
+    attempt: int
+    pids: list[int]
+
 class GuestCallHeap(TypedDict):
     free_bytes: int
 
 class GuestCallHello(TypedDict):
     features: NotRequired[list[Feature]]
     protocol: int
+
+class GuestCallStartedProcess(TypedDict):
+    attempt: int
+    pid: int
 
 class GuestCallTest(TypedDict):
     call: TestCall
@@ -462,6 +474,8 @@ class HostCallTurn(TypedDict):
 
 IfEnded: TypeAlias = Literal["return_result", "reject", "new_generation", "retry_failed"]
 
+IfStuck: TypeAlias = Literal["exit", "go_on"]
+
 class Limit(TypedDict):
     burst: NotRequired[int | None]
     concurrency: NotRequired[int | None]
@@ -476,15 +490,23 @@ class LookedAhead(TypedDict):
     ahead: list[GuessedTurn]
 
 class MapRequest(TypedDict):
+    at_most_once: NotRequired[bool]
     enough: NotRequired[int | None]
+    heartbeat_ms: NotRequired[Ms | None]
     items: list[Payload]
     limits: NotRequired[list[str]]
     max_in_flight: NotRequired[int | None]
+    movable: NotRequired[bool]
     name: str
+    # What the function can read. Only items for other workers need it.
+    output: NotRequired[Any]
+    queue: NotRequired[str | None]
+    reconcile: NotRequired[str | None]
     retry: NotRequired[RetryRequest | None]
     settle: NotRequired[bool]
     timeout_ms: NotRequired[Ms | None]
     tolerate: NotRequired[int | None]
+    undo: NotRequired[str | None]
 
 Mark: TypeAlias = int
 
@@ -922,6 +944,7 @@ class WorkerSpec(TypedDict):
     capacity: NotRequired[int | None]
     frozen_after_ms: NotRequired[Ms | None]
     grace_ms: NotRequired[Ms | None]
+    if_stuck: NotRequired[IfStuck | None]
     limits: NotRequired[dict[str, Limit]]
     name: NotRequired[str | None]
     queue: str

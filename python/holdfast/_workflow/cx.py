@@ -24,7 +24,6 @@ from .._ids import Id, id_text
 from .._inputs import Found, In, Inputs, Out, Probe, T, Ts, Undo
 from .._names import Readable, Request, Signal, Stream, View
 from .._options import (
-    NOT_FOR_MAPS,
     BranchOptions,
     ChildOptions,
     DetachOptions,
@@ -156,7 +155,7 @@ class Cx:
         if not isinstance(step, Step):
             raise TypeError("cx.step needs a function with the decorator @step; for other functions use cx.run")
         warn_of_unknown("cx.step", options, StepOptions)
-        all_options = {**defaults_of(step, self._local_steps, "step"), **options}
+        all_options = {**defaults_of(step, self._local_steps), **options}
         if all_options or undo or reconcile or key_name is not None:
             all_options |= {"undo": undo, "reconcile": reconcile, "key_name": key_name}
         request = self._step_request(step, () if input is _NO_INPUT else (input, *more_inputs), all_options)
@@ -211,11 +210,14 @@ class Cx:
         input = self._function.send_input(f"the input of step {step.name}", *step._pack(inputs))
         if not options:
             return {"name": step.name, "input": input}
+        fields: wire.StepRequest = self._step_fields(options)
+        return fields | {"name": step.name, "input": input}
+
+    def _step_fields(self, options: Mapping[str, Any]) -> Any:
         warn_of_role(options.get("undo"), self._local_steps, "undo", options.get("queue"))
         warn_of_role(options.get("reconcile"), self._local_steps, "probe", options.get("queue"))
         named = {name: value.name if isinstance(value, Step) else value for name, value in options.items()}
-        fields: wire.StepRequest = options_for_host(named)
-        return fields | {"name": step.name, "input": input}
+        return options_for_host(named)
 
     @overload
     def map(
@@ -226,11 +228,12 @@ class Cx:
     def map(self, step: Step[Any, Out], items: Iterable[Any], **options: Unpack[ItemOptions]) -> Op[list[Out]]:
         """Runs a step for up to 100,000 items, and returns the outputs in their order.
 
-        This costs far less than a call of `Cx.step` for each item. With the option `enough` or `tolerate`, the list has
-        only the outputs of the items that have succeeded.
+        This costs far less than a call of `Cx.step` for each item, unless it has other options of steps than `retry`,
+        `timeout` and `limit`. With the option `enough` or `tolerate`, the list has only the outputs of the items that
+        have succeeded.
 
         Args:
-            step: A step that this worker has registered.
+            step: A step that this worker has registered, unless it has a queue.
             items: The input for each call. If the step has several inputs, each item is a tuple.
             **options: See `ItemOptions`.
 
@@ -262,7 +265,7 @@ class Cx:
         An item that has no outcome because the map has ended early is a `StepFailed` with the code `STOPPED`.
 
         Args:
-            step: A step that this worker has registered.
+            step: A step that this worker has registered, unless it has a queue.
             items: The input for each call. If the step has several inputs, each item is a tuple.
             **options: See `ItemOptions`.
         """
@@ -270,16 +273,14 @@ class Cx:
 
     def _map(self, step: Step[Any, Any], items: Iterable[Any], options: Any) -> Op[Any]:
         warn_of_unknown("the map", options, ItemOptions, "settle")
-        for option in NOT_FOR_MAPS:
-            if step._options.get(option):
-                raise TypeError(f"step {step.name} has the option {option}, which the items of a map cannot have")
         inputs = []
         for position, item in enumerate(items):
             packed = step._pack(item if step._needs_several else [item])
             inputs.append(self._function.send_input(f"item [{position}] of step {step.name}", *packed))
-        defaults = defaults_of(step, self._local_steps, "map")
-        request: wire.MapRequest = options_for_host({**defaults, **options})
+        request: wire.MapRequest = self._step_fields({**defaults_of(step, self._local_steps), **options})
         request |= {"name": step.name, "items": inputs}
+        if "queue" in request or request.get("movable"):
+            request["output"] = step._output.shape()
         if (max_in_flight := request.get("max_in_flight")) is not None:
             request["max_in_flight"] = at_least_one(max_in_flight, len(inputs))
         return self._await({"map": request}, step.name, step._output)

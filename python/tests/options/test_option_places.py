@@ -158,15 +158,15 @@ def method(handle: Callable[[Stage], Any], function: Any, *arguments: Any, then:
     return Place(function.__qualname__, function, lambda s, o: then(function(handle(s), *arguments, **o)), rows)
 
 
-def uses_of_step(what: str, use: Callable[[hf.Cx, Any], Any], *unusable: str) -> Iterator[Place]:
+def uses_of_step(what: str, use: Callable[[hf.Cx, Any], Any]) -> Iterator[Place]:
     def declared(stage: Stage, options: Any) -> None:
         stage.run(lambda cx: use(cx, hf.Step("other", **options)))
 
     def registered(stage: Stage, options: Any) -> None:
         stage.run(lambda cx: use(cx, OTHER), hf.Step("other", lambda _: None, **options))
 
-    yield Place(f"the declaration of {what}", hf.Step, declared, reported(*unusable))
-    yield Place(f"the code of {what}", hf.Step, registered, reported("queue", *unusable))
+    yield Place(f"the declaration of {what}", hf.Step, declared)
+    yield Place(f"the code of {what}", hf.Step, registered, reported("queue"))
 
 
 def counter(options: Any, handler_options: Any) -> Any:
@@ -192,7 +192,7 @@ WITHOUT_RATE = (7, "has no effect without a rate")
 
 PLACES = [
     *uses_of_step("a step", lambda cx, step: cx.step(step, 1)),
-    *uses_of_step("a map", lambda cx, step: cx.map(step, [1]), "heartbeat", "queue", "movable", "at_most_once"),
+    *uses_of_step("a map", lambda cx, step: cx.map(step, [1])),
     Place("@step", hf.step, calling(lambda o: hf.step(**o)(work))),
     Place("step(function)", hf.step, calling(lambda o: hf.step(work, **o))),
     Place("@step twice", hf.step, calling(lambda o: hf.step(**o)()(work)), reported("name")),

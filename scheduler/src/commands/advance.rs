@@ -7,6 +7,7 @@
 
 pub(super) mod check;
 mod deliveries;
+mod open_operations;
 mod operations;
 mod outcomes;
 mod repeat;

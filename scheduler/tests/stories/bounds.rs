@@ -201,7 +201,7 @@ fn an_output_or_answer_of_the_largest_size_is_accepted_and_one_more_byte_is_refu
 }
 
 #[test]
-fn a_run_has_at_most_a_thousand_open_operations() {
+fn a_run_has_at_most_a_thousand_open_timers() {
     let mut story = Story::new();
     let worker = story.worker("w1");
     let id = story.start("order-1");
@@ -214,7 +214,7 @@ fn a_run_has_at_most_a_thousand_open_operations() {
     let reply = refused_advance(&mut story, &mut driver, timers(per_advance + 1));
     assert_eq!(too_large(&reply).0, "intents in one Advance");
 
-    let mut left = bounds::OPEN_OPERATIONS_MAX - 2;
+    let mut left = bounds::OPEN_OPERATIONS_MAX;
     while left > 0 {
         let count = left.min(per_advance);
         let reply = story.advance(&mut driver, vec![], timers(count));
@@ -223,22 +223,37 @@ fn a_run_has_at_most_a_thousand_open_operations() {
     }
     let reply = refused_advance(&mut story, &mut driver, timers(1));
     let max = bounds::OPEN_OPERATIONS_MAX as u64;
-    assert_eq!(too_large(&reply), ("open operations", max + 1, max));
-    let reply = story.advance(&mut driver, vec![], vec![child("ship")]);
+    assert_eq!(too_large(&reply), ("open timers", max + 1, max));
+    let others = vec![child("ship"), charge(), wait_for("go", None)];
+    let reply = story.advance(&mut driver, vec![], others);
     assert_eq!(outcome(&reply), &AdvanceOutcome::GoesOn);
-    // The result of a step makes room for the next operation.
-    let done = driver.done(1);
-    let reply = story.advance(&mut driver, vec![done], timers(1));
-    assert_eq!(outcome(&reply), &AdvanceOutcome::GoesOn);
-    // A wait whose signal cannot be read opens again in any case, and the run goes on.
-    let complaint = Advance {
-        unreadable: vec![(OperationNo(0), "it is empty".into())],
-        ..driver.next_advance(vec![], vec![])
-    };
-    story.send(ClientCommand::Advance(complaint));
-    assert_eq!(story.live_run(&id).open.len() as u64, max + 1);
-    let reply = story.advance(&mut driver, vec![], vec![]);
-    assert_eq!(outcome(&reply), &AdvanceOutcome::GoesOn);
+}
+
+#[test]
+fn a_run_that_is_full_of_steps_accepts_a_timer_a_withdrawal_and_one_step_for_each_result() {
+    let mut story = Story::new();
+    let worker = story.worker("w1");
+    let id = story.start("order-1");
+    let mut driver = story.drive(&id, worker);
+    for _ in 0..10 {
+        story.advance(&mut driver, vec![], vec![charge(); 100]);
+    }
+    let reply = refused_advance(&mut story, &mut driver, vec![charge()]);
+    assert_eq!(too_large(&reply), ("open steps", 1_001, 1_000));
+    let done = driver.done(0);
+    let accepted = [
+        (vec![done], vec![charge()]),
+        (vec![], vec![sleep(60_000)]),
+        // Both steps still run.
+        (vec![], vec![withdraw(&[1, 2], &[]), charge()]),
+        (vec![], vec![charge()]),
+    ];
+    for (results, operations) in accepted {
+        let reply = story.advance(&mut driver, results, operations);
+        assert_eq!(outcome(&reply), &AdvanceOutcome::GoesOn);
+    }
+    let reply = refused_advance(&mut story, &mut driver, vec![charge()]);
+    assert_eq!(too_large(&reply), ("open steps", 1_001, 1_000));
 }
 
 #[test]

@@ -336,7 +336,7 @@ export interface Failure {
   run: string | null;
 }
 
-export type Feature = "look_ahead" | "shutting_down" | "watchdog";
+export type Feature = "look_ahead" | "shutting_down" | "watchdog" | "overdue" | "processes";
 
 export interface Filter {
   attributes?: Record<string, Attribute>;
@@ -402,6 +402,10 @@ export interface GuestCall {
   /** The guest does not wait for the answer to this call any more. */
   abandon?: GuestCallAbandon;
   attempt?: GuestCallAttempt;
+  /** An attempt has started a child process. */
+  started_process?: GuestCallStartedProcess;
+  /** Ends these processes of an attempt, and what they have started. */
+  end_processes?: GuestCallEndProcesses;
   /** A call that a step makes has the fence of its attempt, and the ID of its run. */
   client?: GuestCallClient;
   test?: GuestCallTest;
@@ -432,6 +436,11 @@ export interface GuestCallClient {
   run?: string | null;
 }
 
+export interface GuestCallEndProcesses {
+  attempt: number;
+  pids: Array<number>;
+}
+
 export interface GuestCallHeap {
   free_bytes: number;
 }
@@ -439,6 +448,11 @@ export interface GuestCallHeap {
 export interface GuestCallHello {
   features?: Array<Feature>;
   protocol: number;
+}
+
+export interface GuestCallStartedProcess {
+  attempt: number;
+  pid: number;
 }
 
 export interface GuestCallTest {
@@ -532,6 +546,8 @@ export interface HostCallTurn {
 
 export type IfEnded = "return_result" | "reject" | "new_generation" | "retry_failed";
 
+export type IfStuck = "exit" | "go_on";
+
 export interface Limit {
   burst?: number | null;
   concurrency?: number | null;
@@ -548,15 +564,23 @@ export interface LookedAhead {
 }
 
 export interface MapRequest {
+  at_most_once?: boolean;
   enough?: number | null;
+  heartbeat_ms?: Ms | null;
   items: Array<Payload>;
   limits?: Array<string>;
   max_in_flight?: number | null;
+  movable?: boolean;
   name: string;
+  /** What the function can read. Only items for other workers need it. */
+  output?: unknown;
+  queue?: string | null;
+  reconcile?: string | null;
   retry?: RetryRequest | null;
   settle?: boolean;
   timeout_ms?: Ms | null;
   tolerate?: number | null;
+  undo?: string | null;
 }
 
 export type Mark = number;
@@ -1069,6 +1093,7 @@ export interface WorkerSpec {
   capacity?: number | null;
   frozen_after_ms?: Ms | null;
   grace_ms?: Ms | null;
+  if_stuck?: IfStuck | null;
   limits?: Record<string, Limit>;
   name?: string | null;
   queue: string;

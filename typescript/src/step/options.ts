@@ -3,7 +3,7 @@
 import type { AnyStep } from "../definitions/step.ts";
 import type * as wire from "../host/wire.ts";
 import { warnOnce } from "../log.ts";
-import { NOT_FOR_MAPS, type StepOptions, stepFields, withDefaults } from "../options.ts";
+import { type StepOptions, stepFields, withDefaults } from "../options.ts";
 
 type Name = keyof StepOptions;
 type Registered = ReadonlyMap<string, AnyStep>;
@@ -12,15 +12,13 @@ const ROLES = { undo: "it is used as an undo", probe: "it is used as a probe" };
 const ADVICE = "give the option to its declaration in the workflow's program";
 
 /** Returns the defaults for a call: the options of the step, and those of the code that this worker has for its name. */
-export function defaultsOf(step: AnyStep, registered: Registered, use: "step" | "map"): StepOptions {
+export function defaultsOf(step: AnyStep, registered: Registered): StepOptions {
   const code = codeOf(step, registered);
   if (code === step) return step.options;
   const declared = step.options;
   const added: Record<string, unknown> = {};
   for (const name of namesOf(code)) {
-    if (use === "map" && NOT_FOR_MAPS.some((other) => other === name)) {
-      warnOfOption(code, name, "the items of a map cannot have it; call cx.step for each item");
-    } else if (name === "limit") {
+    if (name === "limit") {
       added.limit = [...new Set([declared.limit ?? [], code.options.limit ?? []].flat())];
     } else if (declared[name] !== undefined) {
       if (textOf(step, name) !== textOf(code, name)) warnOfOption(code, name, "its declaration has another value");

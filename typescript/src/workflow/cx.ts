@@ -71,6 +71,9 @@ export interface CallOptions<In, Out> extends StepOptions {
   keyName?: string | number | bigint | undefined;
 }
 
+/** The options of one map. Those of a step apply to each item. */
+export interface ItemOptions<In, Out> extends MapOptions, Pick<CallOptions<In, Out>, "undo" | "reconcile"> {}
+
 /** The options that {@link Cx.request} and {@link Cx.send} have in common. */
 export interface DeliveryOptions {
   /** Derives the ID of the request from your own data, as {@link CallOptions.keyName} does for the key of a step. */
@@ -229,28 +232,29 @@ export interface Cx {
   ): Operation<Arriving<Out, Output>>;
 
   /**
-   * Runs a step of this worker for up to 100,000 items, and returns the outputs in their order.
+   * Runs a step for up to 100,000 items, and returns the outputs in their order.
    *
-   * This costs far less than a call of {@link Cx.step} for each item. With the option `enough` or `tolerate`, the list
-   * has only the outputs of the items that have succeeded.
+   * This costs far less than a call of {@link Cx.step} for each item, unless it has other options of steps than
+   * `retry`, `timeout` and `limit`. With the option `enough` or `tolerate`, the list has only the outputs of the items
+   * that have succeeded.
    *
    * @throws {StepFailed} More items have failed than the map tolerates. Its property `item` has the position.
    */
   map<In, Out, Given = never>(
     step: Step<In, Out, Given>,
     items: Iterable<NoInfer<In | Given>>,
-    options?: MapOptions,
+    options?: ItemOptions<In, Out>,
   ): Operation<Out[]>;
 
   /**
-   * Runs a step of this worker for up to 100,000 items, and returns the output or the failure of each, in their order.
+   * Runs a step for up to 100,000 items, and returns the output or the failure of each, in their order.
    *
    * An item that has no outcome because the map has ended early has a failure with the code `STOPPED`.
    */
   mapSettled<In, Out, Given = never>(
     step: Step<In, Out, Given>,
     items: Iterable<NoInfer<In | Given>>,
-    options?: MapOptions,
+    options?: ItemOptions<In, Out>,
   ): Operation<Settled<Out, StepFailed>[]>;
 
   /**

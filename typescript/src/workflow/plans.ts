@@ -13,7 +13,6 @@ import {
   FOR_OTHER_WORKERS,
   type MapOptions,
   mayLeaveWorker,
-  NOT_FOR_MAPS,
   type ReceiveOptions,
   refuseUnknown,
   retryFields,
@@ -55,6 +54,8 @@ export interface AnyCallOptions extends StepOptions {
   [FINGERPRINT]?: string;
 }
 
+type AnyMapOptions = MapOptions & Pick<AnyCallOptions, "undo" | "reconcile">;
+
 /** The types of a definition are those of the values that its schema returns. */
 function reader<T>(schema: Schema | undefined): (outcome: wire.Outcome) => T {
   return ({ done = "null" }) => decode(done, schema) as T;
@@ -63,6 +64,14 @@ function reader<T>(schema: Schema | undefined): (outcome: wire.Outcome) => T {
 /** Plans an operation that has no output. */
 export function plain(what: string, action: wire.Action): Plan<void> {
   return { action, what, read: () => {}, failure: (failed) => stepFailure(what, failed) };
+}
+
+function checkRoles(owner: WorkflowFunction, { undo, reconcile, queue }: AnyCallOptions): void {
+  const { localSteps } = owner.surroundings;
+  if (undo) checkKind(undo, "step", "the option undo");
+  if (reconcile) checkKind(reconcile, "step", "the option reconcile");
+  if (undo) warnOfRole(undo, localSteps, "undo", queue);
+  if (reconcile) warnOfRole(reconcile, localSteps, "probe", queue);
 }
 
 export function planStep<Out>(
@@ -77,12 +86,9 @@ export function planStep<Out>(
   const { localSteps } = owner.surroundings;
   const isInline = kind === "inline";
   warnOfNumber(`step ${name}`, options);
-  const defaults = isInline ? step.options : defaultsOf(step, localSteps, "step");
+  const defaults = isInline ? step.options : defaultsOf(step, localSteps);
   const { undo, reconcile, keyName, ...stepOptions } = withDefaults(defaults, options);
-  if (undo) checkKind(undo, "step", "the option undo");
-  if (reconcile) checkKind(reconcile, "step", "the option reconcile");
-  if (undo) warnOfRole(undo, localSteps, "undo", stepOptions.queue);
-  if (reconcile) warnOfRole(reconcile, localSteps, "probe", stepOptions.queue);
+  checkRoles(owner, { undo, reconcile, queue: stepOptions.queue });
   for (const option of FOR_OTHER_WORKERS) {
     if (isInline && stepOptions[option])
       throw new TypeError(`cx.run has no option ${option}, because only this worker has the code`);
@@ -121,20 +127,21 @@ function mapFields(
   owner: WorkflowFunction,
   step: AnyStep,
   items: Iterable<unknown>,
-  options: MapOptions | undefined,
+  options: AnyMapOptions | undefined,
   at: string,
 ): wire.MapRequest {
   checkKind(step, "step", "cx.map");
   warnOfNumber(`the map over ${step.name}`, options);
-  const defaults = defaultsOf(step, owner.surroundings.localSteps, "map");
-  const { maxInFlight, enough, tolerate, ...stepOptions } = withDefaults(defaults, options);
-  for (const option of NOT_FOR_MAPS) {
-    if (stepOptions[option])
-      throw new TypeError(`the items of a map over ${step.name} cannot have the option ${option}`);
-  }
-  const inputs = Array.from(items, (item, position) =>
-    encodeInput(step, item, COMPARED, `item [${position}] of step ${step.name}`),
-  );
+  const { localSteps } = owner.surroundings;
+  const defaults = defaultsOf(step, localSteps);
+  const { maxInFlight, enough, tolerate, undo, reconcile, ...stepOptions } = withDefaults(defaults, options);
+  checkRoles(owner, { undo, reconcile, queue: stepOptions.queue });
+  const inputs = Array.from(items, (item, position) => {
+    const text = encodeInput(step, item, COMPARED, `item [${position}] of step ${step.name}`);
+    checkInputFor(undo, step, item);
+    checkInputFor(reconcile, step, item);
+    return text;
+  });
   checkRules({ maxInFlight, enough, tolerate }, inputs.length, at);
   return {
     name: step.name,
@@ -142,6 +149,9 @@ function mapFields(
     max_in_flight: maxInFlight === 0 ? 1 : bound("maxInFlight", maxInFlight),
     enough,
     tolerate: bound("tolerate", tolerate),
+    output: mayLeaveWorker(stepOptions) ? shapeOf(step.output) : undefined,
+    undo: undo?.name,
+    reconcile: reconcile?.name,
     ...stepFields(stepOptions),
   };
 }
@@ -150,7 +160,7 @@ export function planMap<Out>(
   owner: WorkflowFunction,
   step: AnyStep,
   items: Iterable<unknown>,
-  options: MapOptions | undefined,
+  options: AnyMapOptions | undefined,
   at: string,
 ): Plan<Out[]> {
   return {
@@ -165,7 +175,7 @@ export function planSettledMap<Out>(
   owner: WorkflowFunction,
   step: AnyStep,
   items: Iterable<unknown>,
-  options: MapOptions | undefined,
+  options: AnyMapOptions | undefined,
   at: string,
 ): Plan<Settled<Out, StepFailed>[]> {
   const settle = (item: wire.Outcome): Settled<Out, StepFailed> =>

@@ -129,7 +129,7 @@ const CALL: Rows<hf.CallOptions<unknown, unknown>> = {
 const declare = (name: string, options: hf.StepOptions) => hf.step(name, options) as typeof other;
 const USES_OF_STEPS: [string, (cx: hf.Cx, step: typeof other) => unknown, Rows<hf.StepOptions>][] = [
   ["a step", (cx, step) => cx.step(step, 1), STEP],
-  ["the step of a map", (cx, step) => cx.map(step, [1]), { ...ATTEMPT, ...reported(SINGLE) }],
+  ["the step of a map", (cx, step) => cx.map(step, [1]), STEP],
 ];
 for (const [what, use, rows] of USES_OF_STEPS) {
   operation<hf.StepOptions>(`the declaration of ${what}`, (cx, o, name) => use(cx, declare(name, o)), rows);
@@ -177,8 +177,9 @@ operation<hf.RetryPolicy>("a retry policy", (cx, retry) => cx.step(pay, 1, { ret
   onGiveUp: ["fail", "then:fail"],
 });
 for (const method of ["map", "mapSettled"] as const) {
-  operation<hf.MapOptions>(`cx.${method}`, (cx, o) => cx[method](pay, [1], o), {
-    ...ATTEMPT,
+  const { keyName: _keyName, ...ITEM } = CALL;
+  operation<hf.ItemOptions<unknown, unknown>>(`cx.${method}`, (cx, o) => cx[method](pay, [1], o), {
+    ...ITEM,
     maxInFlight: [7, "max_in_flight:7"],
     enough: [1, "enough:1"],
     tolerate: [1, "tolerate:1"],

@@ -17,6 +17,7 @@ use crate::{
         steps::Body,
         values::{Ms, Payload, Raw, With},
     },
+    time::millis,
 };
 
 #[derive(Deserialize)]
@@ -58,6 +59,17 @@ pub(super) struct MapRequest {
     timeout_ms: Option<Ms>,
     #[serde(default)]
     limits: Vec<String>,
+    /// What the function can read. Only items for other workers need it.
+    #[cfg_attr(test, schema(value_type = Option<Value>))]
+    output: Option<Shape>,
+    heartbeat_ms: Option<Ms>,
+    queue: Option<String>,
+    undo: Option<String>,
+    reconcile: Option<String>,
+    #[serde(default)]
+    at_most_once: bool,
+    #[serde(default)]
+    movable: bool,
     max_in_flight: Option<u32>,
     enough: Option<u32>,
     tolerate: Option<u32>,
@@ -138,14 +150,22 @@ impl StepRequest {
             .with(self.key_name, Call::key_name)
             .with_if(self.movable, Call::movable)
             .with_if(self.at_most_once, Call::at_most_once);
-        open(call.change(|step| {
-            step.output_shape = self.output.map(|shape| shape.text()).unwrap_or_default();
-            step.undo = self.undo.unwrap_or_default();
-            if let Some(probe) = self.reconcile {
-                certainty::set(step, v1::Certainty::Reconcile);
-                step.probe = probe;
-            }
-        }))
+        open(call.change(|step| set_typed_options(step, self.output, self.undo, self.reconcile)))
+    }
+}
+
+/// Sets the options that have types in Rust.
+fn set_typed_options(
+    step: &mut v1::StepIntent,
+    output: Option<Shape>,
+    undo: Option<String>,
+    probe: Option<String>,
+) {
+    step.output_shape = output.map(|shape| shape.text()).unwrap_or_default();
+    step.undo = undo.unwrap_or_default();
+    if let Some(probe) = probe {
+        certainty::set(step, v1::Certainty::Reconcile);
+        step.probe = probe;
     }
 }
 
@@ -158,7 +178,16 @@ impl MapRequest {
             .with_each(self.limits, MapCall::limit)
             .with(self.max_in_flight, MapCall::max_in_flight)
             .with(self.enough, MapCall::enough)
-            .with(self.tolerate, MapCall::tolerate);
+            .with(self.tolerate, MapCall::tolerate)
+            .with(self.queue.as_deref(), MapCall::queue)
+            .with_if(self.at_most_once, MapCall::at_most_once)
+            .change_step(|step| {
+                step.heartbeat_ms = self
+                    .heartbeat_ms
+                    .map_or(0, |time| millis(time.into()).max(1));
+                step.movable = self.movable;
+                set_typed_options(step, self.output, self.undo, self.reconcile);
+            });
         if self.settle {
             open(map.settle())
         } else {

@@ -4,11 +4,20 @@ use holdfast_proto::v1;
 
 use crate::cx::payloads::payload_bytes;
 
-/// The number of operations that a function may start without waiting for any. A run can have 1,000 steps, timers and
-/// waits open at the same time; the rest is for values that it records and publishes.
+/// The number of operations that a function may start without waiting for any.
 const UNSENT_MAX: usize = 100_000;
-/// The size of the payloads of those operations. 1,000 steps with the largest possible inputs need half of it.
+/// The size of the payloads of those operations.
 const UNSENT_BYTES_MAX: usize = 512 * 1024 * 1024;
+
+/// Explains why a function with so many operations that wait to be sent must not start another one.
+pub(super) fn check_room(count: usize, bytes: usize) -> Result<(), String> {
+    if count >= UNSENT_MAX || bytes > UNSENT_BYTES_MAX {
+        return Err(format!(
+            "the function has started {count} operations with {bytes} bytes without awaiting any; await one in each round of its loop"
+        ));
+    }
+    Ok(())
+}
 
 #[derive(Default)]
 pub(crate) struct NewIntents {
@@ -19,14 +28,7 @@ pub(crate) struct NewIntents {
 impl NewIntents {
     /// Explains why the function must not start this operation too.
     pub(super) fn check_room(&self, kind: &v1::intent::Kind) -> Result<(), String> {
-        let count = self.intents.len();
-        let bytes = self.payload_bytes + payload_bytes(kind);
-        if count >= UNSENT_MAX || bytes > UNSENT_BYTES_MAX {
-            return Err(format!(
-                "the function has started {count} operations with {bytes} bytes without awaiting any; await one in each round of its loop"
-            ));
-        }
-        Ok(())
+        check_room(self.intents.len(), self.payload_bytes + payload_bytes(kind))
     }
 
     pub(in crate::cx) fn push(&mut self, intent: v1::Intent) {

@@ -17,7 +17,7 @@ use std::{
 
 use holdfast_proto::v1::{intent, outcome};
 
-use super::events::Arrived;
+use super::{events::Arrived, held::Pool};
 use crate::cx::{map_items::MapItems, step_body::StepBody};
 
 #[derive(Default)]
@@ -26,6 +26,8 @@ pub(in crate::cx) struct Operations {
     rows: BTreeMap<u32, Row>,
     /// The number of rows with a waker.
     awaited: usize,
+    /// The number of rows in each pool.
+    open: [usize; Pool::ALL.len()],
     /// The inputs of the maps that have no outcome. They are apart from the rows, so that an item finds its map without
     /// passing the rows of all other items.
     maps: BTreeMap<u32, MapItems>,
@@ -37,6 +39,8 @@ pub(in crate::cx) struct Operations {
 struct Row {
     state: State,
     claim: Option<Claim>,
+    /// Set while nodes count the operation as open.
+    pool: Option<Pool>,
     /// Set while the function awaits the operation. It may await one that has ended, if a race hides the outcome.
     waker: Option<Waker>,
 }
@@ -70,7 +74,10 @@ pub(in crate::cx) enum WaitKind {
 
 impl Row {
     fn is_default(&self) -> bool {
-        matches!(self.state, State::Waiting) && self.claim.is_none() && self.waker.is_none()
+        matches!(self.state, State::Waiting)
+            && self.claim.is_none()
+            && self.pool.is_none()
+            && self.waker.is_none()
     }
 
     fn is_open_step(&self) -> bool {
@@ -101,7 +108,13 @@ impl Operations {
         };
         let row = slot.get_mut();
         self.awaited -= usize::from(row.waker.is_some());
+        if let Some(pool) = row.pool {
+            self.open[pool as usize] -= 1;
+        }
         let result = change(row);
+        if let Some(pool) = row.pool {
+            self.open[pool as usize] += 1;
+        }
         self.awaited += usize::from(row.waker.is_some());
         if row.is_default() {
             slot.remove();
@@ -114,6 +127,12 @@ impl Operations {
             intent::Kind::Step(_) | intent::Kind::Map(_) => self.change(entry, |row| {
                 if matches!(row.state, State::Waiting) {
                     row.state = State::Running(None);
+                    row.pool = Pool::of(kind);
+                }
+            }),
+            intent::Kind::Timer(_) => self.change(entry, |row| {
+                if matches!(row.state, State::Waiting) {
+                    row.pool = Pool::of(kind);
                 }
             }),
             intent::Kind::Child(child) if !child.detached => {
@@ -132,7 +151,7 @@ impl Operations {
     }
 
     /// Keeps the body of a step for as long as the step runs.
-    pub(in crate::cx) fn set_body(&mut self, step: u32, body: StepBody) {
+    pub(super) fn set_body(&mut self, step: u32, body: StepBody) {
         self.change(step, |row| {
             if let State::Running(kept) = &mut row.state {
                 *kept = Some(body);
@@ -140,7 +159,7 @@ impl Operations {
         });
     }
 
-    pub(in crate::cx) fn set_items(&mut self, map: u32, items: MapItems) {
+    pub(super) fn set_items(&mut self, map: u32, items: MapItems) {
         self.maps.insert(map, items);
     }
 
@@ -166,6 +185,7 @@ impl Operations {
         self.maps.remove(&entry);
         self.change(entry, |row| {
             row.state = State::Ended(outcome);
+            row.pool = None;
             row.waker.take()
         })
     }
@@ -174,6 +194,7 @@ impl Operations {
     pub(super) fn end_unseen(&mut self, entry: u32) {
         self.maps.remove(&entry);
         self.change(entry, |row| {
+            row.pool = None;
             if row.is_open_step() {
                 row.state = State::Waiting;
             }
@@ -210,6 +231,7 @@ impl Operations {
             let before = std::mem::take(row);
             if is_map && before.is_open_step() {
                 row.state = State::Stopping;
+                row.pool = before.pool;
             }
             before.waker
         })
@@ -261,6 +283,10 @@ impl Operations {
     /// All wakers, in the order of their entries.
     pub(in crate::cx) fn wakers(&self) -> impl Iterator<Item = &Waker> {
         self.rows.values().filter_map(|row| row.waker.as_ref())
+    }
+
+    pub(super) fn open_in(&self, pool: Pool) -> usize {
+        self.open[pool as usize]
     }
 
     pub(super) fn is_any_awaited(&self) -> bool {

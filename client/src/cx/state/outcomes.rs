@@ -87,6 +87,7 @@ impl WorkflowState {
             let next_entry = inner.journal.next_entry;
             inner.events.cancel(reason, next_entry);
             wakers.extend(inner.operations.take_wakers());
+            wakers.extend(inner.all_wakers().cloned()); // those of held operations
         }
         drop(inner);
         for waker in wakers {
@@ -108,7 +109,8 @@ impl WorkflowState {
     }
 
     pub(crate) fn awaits_operation(&self) -> bool {
-        self.inner.borrow().operations.is_any_awaited()
+        let inner = self.inner.borrow();
+        inner.operations.is_any_awaited() || inner.held.count() > 0
     }
 
     /// The steps and child runs among these intents that do not begin, because the function has requested them after its
@@ -168,7 +170,7 @@ impl Inner {
 }
 
 /// The outcome of an operation that its function has undone before it had a result. The run itself continues.
-fn undone() -> v1::outcome::Kind {
+pub(super) fn undone() -> v1::outcome::Kind {
     v1::outcome::Kind::Cancelled(v1::Failure {
         code: "UNDONE".to_owned(),
         message: "the workflow function has undone this operation".to_owned(),

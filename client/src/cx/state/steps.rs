@@ -41,6 +41,7 @@ impl WorkflowState {
     /// Whether a step or a map that the function has started is not over, even if the function does not await it any
     /// more. Steps that it has withdrawn do not count.
     pub(crate) fn has_open_steps(&self) -> bool {
-        self.inner.borrow().operations.open_steps().next().is_some()
+        let inner = self.inner.borrow();
+        inner.operations.open_steps().next().is_some() || inner.held.has_steps()
     }
 }

@@ -40,6 +40,9 @@ impl Driver {
             return None;
         }
         let results = self.show_news()?;
+        if !self.is_over() {
+            self.state.start_held();
+        }
         // A step that was open at the end of the replay may have moved the function on to something new.
         self.check_all_matched();
         if self.function.is_some() {

@@ -6,6 +6,7 @@ mod children;
 mod failures;
 mod folds;
 mod guests;
+mod held;
 mod maps;
 mod new_versions;
 mod races;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::open_operations;
 use crate::{
     apply_context::ApplyContext,
     bounds,
@@ -64,7 +65,7 @@ fn check(
             run.id, drive.seen
         )));
     }
-    check_counts(run, advance)?;
+    check_counts(run, advance, level)?;
     entities::commit::check(run, advance)?;
     check_outputs(run, advance, level)?;
     if level >= levels::RECEIVES_FOLLOW_CODE {
@@ -106,7 +107,7 @@ fn check(
     Ok(())
 }
 
-fn check_counts(run: &Run, advance: &Advance) -> Result<(), Rejected> {
+fn check_counts(run: &Run, advance: &Advance, level: FeatureLevel) -> Result<(), Rejected> {
     let count = advance.operations.len();
     if count > bounds::OPERATIONS_PER_ADVANCE_MAX {
         let max = bounds::OPERATIONS_PER_ADVANCE_MAX;
@@ -121,8 +122,16 @@ fn check_counts(run: &Run, advance: &Advance) -> Result<(), Rejected> {
         .count();
     let open = run.open.len() - run.items_in_flight() + run.maps.len();
     let open = open.saturating_sub(ended) + opened;
-    if opened > 0 && open > bounds::OPEN_OPERATIONS_MAX {
-        let max = bounds::OPEN_OPERATIONS_MAX;
+    if opened == 0 || open <= bounds::OPEN_OPERATIONS_MAX {
+        return Ok(());
+    }
+    let max = if level >= levels::OPEN_OPERATIONS_BY_KIND {
+        open_operations::check_each_kind(run, advance, ended)?;
+        bounds::OPERATIONS_IN_ROW_MAX
+    } else {
+        bounds::OPEN_OPERATIONS_MAX
+    };
+    if open > max {
         return Err(too_large("open operations", open, max));
     }
     Ok(())
