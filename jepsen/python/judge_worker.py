@@ -9,6 +9,7 @@ from typing import Any
 import holdfast as hf
 
 VERSION_WITH_BUG = 2
+CROWD = 1_005
 TIMEOUT_SECONDS = 3
 GO = hf.Signal[bool]("go")
 
@@ -69,6 +70,12 @@ async def refund(undo: hf.Undo[Job, int], attempt: hf.Attempt) -> None:
 async def find(probe: hf.Probe[Job], attempt: hf.Attempt) -> hf.Found[int]:
     found = await call_bank(attempt, "find", probe.input.label, probe.key)
     return hf.Found("absent") if found is None else hf.Found("done", found)
+
+
+@hf.step
+async def stand(number: int, attempt: hf.Attempt) -> None:
+    if attempt.number == 1:
+        raise hf.TryAgain("it is crowded")
 
 
 @hf.workflow
@@ -157,6 +164,10 @@ class Interpreter:
                 await cx.branches(self.run(script) for script in op["scripts"])
             case "race":
                 await cx.race(*(self.run(script) for script in op["scripts"]))
+            case "crowd":
+                retry = hf.Retry(delay=1, factor=1, jitter=False)
+                steps = [cx.step(stand, number, retry=retry) for number in range(CROWD)]
+                await cx.branches([*steps, self.run(script_of(op))])
             case "if_odd" if self.is_odd:
                 await self.run(script_of(op))
             case "sleep":
@@ -202,7 +213,9 @@ class Interpreter:
     async def map(self, op: Op) -> list[int]:
         stamp = self.job(op).stamp
         items = [Job(item["label"], stamp, []) for item in script_of(op)]
-        return await self.cx.map(wire if op["name"] == "wire" else mail, items, max_in_flight=2, retry=retry_of(op))
+        first = script_of(op)[0]
+        options = self.options(first) | {"retry": retry_of(first), "max_in_flight": 2}
+        return await self.cx.map(wire if op["name"] == "wire" else mail, items, **options)
 
     async def call_other_run(self, op: Op) -> None:
         cx, job, options = self.cx, self.job(op), self.options(op)
@@ -225,4 +238,4 @@ class Interpreter:
 
 
 if __name__ == "__main__":
-    hf.serve(program, *ACCOUNTS, wire, mail, refund, find, queue="judge")
+    hf.serve(program, *ACCOUNTS, wire, mail, refund, find, stand, queue="judge")

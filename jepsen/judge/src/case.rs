@@ -83,7 +83,7 @@ pub struct Op {
 pub enum Kind {
     /// A step that calls the bank.
     Pay,
-    /// Its script has the payments that are its items.
+    /// Its script has the payments that are its items. They all have the same flags.
     Map,
     Child,
     Detach,
@@ -97,6 +97,8 @@ pub enum Kind {
     Catch,
     Parallel,
     Race,
+    /// Runs its script beside more steps than a run can have open, so that its operations wait for room.
+    Crowd,
     /// Runs its script if the entity has an odd number of bookings.
     IfOdd,
     Sleep,

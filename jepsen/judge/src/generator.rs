@@ -13,6 +13,8 @@ pub const ENTITIES: [&str; 3] = ["a", "b", "c"];
 const STEPS: [&str; 3] = ["wire", "wire", "mail"];
 const DEPTH_MAX: u32 = 3;
 const OPERATIONS_MAX: Label = 14;
+/// The share of operations that are crowds. One takes as long as hundreds of other cases.
+const CROWDS: f64 = 0.0003;
 
 const KINDS: [Kind; 17] = [
     Kind::Map,
@@ -167,8 +169,12 @@ impl Generator {
             | Kind::Send
             | Kind::Catch
             | Kind::Parallel
-            | Kind::Race => has_room,
+            | Kind::Race
+            | Kind::Crowd => has_room,
         };
+        if fits(&Kind::Crowd) && self.dice.random_bool(CROWDS) {
+            return self.op(Kind::Crowd, place);
+        }
         let kinds: Vec<Kind> = self.kinds.iter().copied().filter(fits).collect();
         let kind = self.pick(&kinds).filter(|_| self.dice.random_bool(0.55));
         self.op(kind.unwrap_or(Kind::Pay), place)
@@ -186,6 +192,10 @@ impl Generator {
             depth: place.depth + 1,
             is_top: false,
             ..place
+        };
+        let branch = Place {
+            is_parallel: true,
+            ..inner
         };
         let own_run = Place {
             depth: inner.depth,
@@ -212,12 +222,9 @@ impl Generator {
             Kind::Undo | Kind::IfOdd => op.scripts = vec![self.script(inner)],
             Kind::Catch => op.scripts = vec![self.script(inner), self.script(inner)],
             Kind::Parallel | Kind::Race => {
-                let branch = Place {
-                    is_parallel: true,
-                    ..inner
-                };
                 op.scripts = vec![self.script(branch), self.script(branch)];
             }
+            Kind::Crowd => op.scripts = vec![self.script(branch)],
             Kind::Fold | Kind::Sleep | Kind::Signal | Kind::Fail | Kind::Bug | Kind::BadReply => {}
         }
         op
@@ -240,7 +247,12 @@ impl Generator {
         op.name = self.pick(&STEPS).unwrap_or_default().to_owned();
         op.with = self.flags(&[Flag::Stamp]);
         let count = self.dice.random_range(1..=3);
-        op.scripts = vec![(0..count).map(|_| self.plain(Kind::Pay)).collect()];
+        let with = self.flags(&[Flag::Undo, Flag::AtMostOnce]);
+        let item = |_| Op {
+            with: with.clone(),
+            ..self.plain(Kind::Pay)
+        };
+        op.scripts = vec![(0..count).map(item).collect()];
     }
 
     fn fill_message(&mut self, op: &mut Op, place: Place) {

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use futures::{FutureExt, future::LocalBoxFuture};
+use futures::{FutureExt, TryFutureExt, future::LocalBoxFuture};
 use holdfast::{
     Call, Client, Cx, Either, Entity, Fail, Found, GiveUp, Handler, Probe, Retry, Signal, Step,
     StepCx, StepError, StepResult, Undo, Worker, Workflow,
@@ -39,6 +39,9 @@ const WIRE: Step<Job, Label> = Step::new("wire");
 const MAIL: Step<Job, Label> = Step::new("mail");
 const REFUND: Step<Undo<Job, Label>, ()> = Step::new("refund");
 const FIND: Step<Probe<Job>, Found<Label>> = Step::new("find");
+pub const STAND: Step<u32, ()> = Step::new("stand");
+/// The number of steps in a crowd.
+const CROWD: u32 = 1_005;
 const SECOND: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -61,7 +64,8 @@ pub fn worker(client: &Client, bank: Bank) -> Worker {
         .step(WIRE, async |cx, job: Job| pay(cx, job.label).await)
         .step(MAIL, async |cx, job: Job| pay(cx, job.label).await)
         .step(REFUND, refund)
-        .step(FIND, find);
+        .step(FIND, find)
+        .step(STAND, stand);
     for version in [FIRST_VERSION, VERSION_WITH_BUG, FIXED_VERSION] {
         let book =
             async move |account: &mut Account, cx, job| book(account, cx, job, version).await;
@@ -99,6 +103,14 @@ async fn refund(cx: StepCx, undo: Undo<Job, Label>) -> StepResult<()> {
 async fn find(cx: StepCx, probe: Probe<Job>) -> StepResult<Found<Label>> {
     let found = call_bank(&cx, Verb::Find, probe.input.label, &probe.key).await?;
     Ok(found.map_or(Found::Absent, Found::Done))
+}
+
+/// A step of a crowd stays open until its second attempt.
+async fn stand(cx: StepCx, _: u32) -> StepResult<()> {
+    if cx.attempt() == 1 {
+        return Err(StepError::retryable("it is crowded"));
+    }
+    Ok(())
 }
 
 async fn program(cx: Cx, job: Job) -> Result<Receipts, Fail> {
@@ -190,6 +202,7 @@ impl Interpreter {
             {
                 Either::Left(outcome) | Either::Right(outcome) => outcome?,
             },
+            Kind::Crowd => self.crowd(op).await?,
             Kind::IfOdd if self.is_odd => self.run(op.script()).await?,
             Kind::Sleep => cx.sleep(2 * SECOND).await?,
             Kind::Signal => _ = cx.wait(GO).await?,
@@ -244,8 +257,27 @@ impl Interpreter {
             stamp: stamp.clone(),
             ..self.job(item)
         });
-        let map = self.cx.map(step_of(op), items.collect::<Vec<_>>());
-        Ok(map.max_in_flight(2).retry(retry_of(op)).await?)
+        let mut map = self.cx.map(step_of(op), items.collect::<Vec<_>>());
+        let item = &op.script()[0];
+        if item.has(Flag::Undo) {
+            map = map.undo(REFUND);
+        }
+        if item.has(Flag::AtMostOnce) {
+            map = map.at_most_once();
+        }
+        Ok(map.max_in_flight(2).retry(retry_of(item)).await?)
+    }
+
+    async fn crowd(&self, op: &Op) -> Result<(), Fail> {
+        let retry = Retry::fixed(SECOND).without_jitter();
+        let steps = (0..CROWD).map(|number| {
+            let step = self.cx.step(STAND, number).retry(retry.clone());
+            step.err_into().boxed_local()
+        });
+        self.cx
+            .branches(steps.chain([self.run(op.script())]))
+            .await?;
+        Ok(())
     }
 
     fn new_child(&self, op: &Op) -> holdfast::Child<Receipts> {

@@ -11,7 +11,7 @@ use holdfast::{
 use crate::{
     case::{Flag, Kind, Label, Op},
     evidence::{Announcement, SeenRun},
-    interpreter::{GO, label_in},
+    interpreter::{GO, STAND, label_in},
     play::Play,
 };
 
@@ -279,6 +279,9 @@ impl<'a> Play<'a> {
             ),
             _ => return Ok(Vec::new()),
         };
+        if name == STAND.name() {
+            return Ok(Vec::new());
+        }
         let label = label.or(note);
         let path = self
             .case
@@ -301,7 +304,7 @@ impl<'a> Play<'a> {
 fn advised_entry(refusal: &ClientError) -> Option<u32> {
     let text = refusal.to_string();
     let (_, rest) = text.split_once("restart from #")?;
-    rest.strip_suffix(" to run it again")?.parse().ok()
+    rest.split(' ').next()?.parse().ok()
 }
 
 fn folds(op: &Op) -> bool {

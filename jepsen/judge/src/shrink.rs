@@ -60,7 +60,7 @@ fn smaller_ops(op: &Op) -> Vec<Op> {
     let mut ops = Vec::new();
     for (position, script) in op.scripts.iter().enumerate() {
         let scripts = smaller_scripts(script).into_iter();
-        for script in scripts.filter(|script| op.op != Kind::Map || !script.is_empty()) {
+        for script in scripts.filter(|script| op.op != Kind::Map || are_items(script)) {
             let mut smaller = op.clone();
             smaller.scripts[position] = script;
             ops.push(smaller);
@@ -72,6 +72,10 @@ fn smaller_ops(op: &Op) -> Vec<Op> {
         ops.push(smaller);
     }
     ops
+}
+
+fn are_items(script: &[Op]) -> bool {
+    !script.is_empty() && script.iter().all(|item| item.with == script[0].with)
 }
 
 fn smaller_scripts(script: &[Op]) -> Vec<Vec<Op>> {

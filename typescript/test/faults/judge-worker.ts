@@ -38,6 +38,7 @@ interface Account {
   bookings: { label: number; receipts: number[] }[];
 }
 
+const CROWD = 1_005;
 const VERSION_WITH_BUG = 2;
 const go = signal<boolean>("go");
 
@@ -59,6 +60,9 @@ async function pay(attempt: Attempt, label: number): Promise<number> {
 
 const wire = step("wire", (job: Job, attempt) => pay(attempt, job.label));
 const mail = step("mail", (job: Job, attempt) => pay(attempt, job.label));
+const stand = step("stand", (_number: number, attempt) => {
+  if (attempt.number === 1) throw new TryAgain("it is crowded");
+});
 const refund = undo("refund", wire, async ({ input, key }, attempt) => {
   await callBank(attempt, "refund", input.label, key);
 });
@@ -177,6 +181,12 @@ class Interpreter {
       case "race":
         await cx.race(...branches);
         break;
+      case "crowd": {
+        const retry = { delay: "1s", factor: 1, jitter: false } as const;
+        const steps = Array.from({ length: CROWD }, (_, number) => (own: Cx) => own.step(stand, number, { retry }));
+        await cx.branches([...steps, ...branches]);
+        break;
+      }
       case "if_odd":
         if (this.handler.isOdd) await this.run(scriptOf(op));
         break;
@@ -226,7 +236,13 @@ class Interpreter {
   async map(op: Op): Promise<number[]> {
     const { stamp } = this.job(op);
     const items = scriptOf(op).map((item): Job => ({ label: item.label, stamp, script: [] }));
-    return await this.cx.map(op.name === "wire" ? wire : mail, items, { maxInFlight: 2, retry: retryOf(op) });
+    const [first = op] = scriptOf(op);
+    return await this.cx.map(op.name === "wire" ? wire : mail, items, {
+      maxInFlight: 2,
+      retry: retryOf(first),
+      undo: when(first, "undo", refund),
+      atMostOnce: when(first, "at_most_once", true),
+    });
   }
 
   async callOtherRun(op: Op): Promise<void> {
@@ -258,5 +274,5 @@ class Interpreter {
 await serve({
   queue: "judge",
   workflows: [program, account, accountOf(2), accountOf(3)],
-  steps: [wire, mail, refund, find],
+  steps: [wire, mail, refund, find, stand],
 });
