@@ -396,8 +396,8 @@ impl<'a> Limit<'_, 'a> {
                     else {
                         continue;
                     };
-                    // A throttled probe does not close the limit, nor does a step of a run that is
-                    // ending.
+                    // A throttled probe does not close the limit below the level of release 0.6.0, nor does a step of
+                    // a run that is ending.
                     let closes = result.outcome == "throttled"
                         && result.limit.as_deref() == Some(self.name)
                         && self.applies_to(run, *entry)
