@@ -4,21 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import date, datetime
 from typing import TYPE_CHECKING, Any, Literal, TypedDict, cast
+from uuid import UUID
 
 from ._context import warn_once
 from ._host import wire
 from ._ids import Id, id_text
 from ._inputs import T
+from ._names import name_in
 from ._places import place_of
 from ._time import Duration, ms
 
 if TYPE_CHECKING:
     from ._definitions.steps import Step
+    from ._definitions.workflows import Workflow
 
-Attributes = Mapping[str, str | int | bool]
-"""Up to eight values by which `Client.runs` finds a run."""
+Attributes = Mapping[str, str | int | bool | UUID]
+"""Up to eight values by which `Client.runs` finds a run. A `UUID` stands for its text."""
 
 _COUNT_MAX = 2**32 - 1
 
@@ -278,7 +281,7 @@ class ScheduleChanges(TypedDict, total=False):
     input_is_template: bool
     cron: str
     every: Duration
-    starting: str | None
+    starting: datetime | date | str | None
     zone: str | None
     overlap: Literal["skip", "queue", "allow", "cancel"] | None
     catch_up: Duration | None
@@ -295,14 +298,14 @@ class RunFilter(TypedDict, total=False):
 
     Attributes:
         status: A `Status`, or several of which the run has one.
-        workflow: The name of its workflow.
+        workflow: Its workflow, or the name of its workflow or entity.
         version: The version of its workflow.
         parent: The ID of the run that has started it.
         tenant: Its tenant.
         attributes: Attributes that it has.
         retrying: With True, one of its steps has failed and is retried.
         losses: With True, it has dead letters, or has dropped something in the last seven days.
-        step: The name of the step that is failing, or that has made the run fail.
+        step: The step that is failing, or that has made the run fail, or its name.
         code: The code of its error.
         cause: The key of the cause of its error, as in `RunError.cause`.
         text: A part of its ID or of its error message, in upper or lower case.
@@ -313,14 +316,14 @@ class RunFilter(TypedDict, total=False):
     """
 
     status: str | Sequence[str]
-    workflow: str
+    workflow: Workflow[Any, Any] | str
     version: int
     parent: Id
     tenant: Id
     attributes: Attributes
     retrying: bool
     losses: bool
-    step: str
+    step: Step[Any, Any] | str
     code: str
     cause: str
     text: str
@@ -377,6 +380,8 @@ def options_for_host(options: Mapping[str, Any]) -> Any:
             request[name] = id_text(value)
         elif name in ("tenant", "serial_key", "queue") and value is not None:
             request[name] = id_text(value, f"a {name}")
+        elif name == "attributes" and isinstance(value, Mapping):
+            request[name] = _attributes_for_host(value)
         elif isinstance(value, Retry):
             request[name] = value._request()
         elif isinstance(value, Mapping):
@@ -386,12 +391,24 @@ def options_for_host(options: Mapping[str, Any]) -> Any:
     return request
 
 
+def _attributes_for_host(attributes: Mapping[str, Any]) -> dict[str, Any]:
+    for name, value in attributes.items():
+        if not isinstance(value, str | int | float | UUID | None):  # the host names what else is wrong
+            allowed = "a string, an integer, a bool or a UUID"
+            raise TypeError(f"the attribute {name} is of type {type(value).__name__}, and has to be {allowed}")
+    return {name: str(value) if isinstance(value, UUID) else value for name, value in attributes.items()}
+
+
 def filter_for_host(limit: int, filters: RunFilter) -> wire.Filter:
     request: dict[str, Any] = {
         name: ms(value) if isinstance(value, datetime) else value for name, value in filters.items()
     }
     if isinstance(request.get("status"), str):
         request["status"] = [request["status"]]
+    if isinstance(request.get("attributes"), Mapping):
+        request["attributes"] = _attributes_for_host(request["attributes"])
+    for name in request.keys() & {"workflow", "step"}:
+        request[name] = name_in(request[name])
     for name in request.keys() & {"tenant", "parent", "code", "text"}:
         request[name] = id_text(request[name], f"the filter {name}")
     return cast(wire.Filter, {**request, "limit": _bounded(limit)})

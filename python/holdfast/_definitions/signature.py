@@ -118,6 +118,11 @@ class Signature:
         return self._needed > 1
 
     @cached_property
+    def needed_input(self) -> str | None:
+        """The name of the only input, if a call cannot leave it out."""
+        return self._inputs[0].name if self._needed == 1 and type(None) not in self.input.kinds else None
+
+    @cached_property
     def input(self) -> Converter:
         """The converter for the inputs that every call has."""
         if self.needs_several:

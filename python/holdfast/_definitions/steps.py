@@ -15,6 +15,7 @@ from .._names import Named
 from .._options import StepOptions, warn_of_lost_option
 from .._step.attempt import Attempt
 from .._values import BadHint, Converter, converter_for, sender_for
+from .._values.converter import Shape
 from .._values.hints import signature_of
 from .signature import Signature, is_async, name_of
 
@@ -86,6 +87,13 @@ class Step(Named, Generic[In, Out]):
     @cached_property
     def _input_elsewhere(self) -> Converter:
         return sender_for(f"the input of step {self.name}", self._type_argument(0))
+
+    @cached_property
+    def _input_outline(self) -> tuple[Shape, frozenset[str]]:
+        """What its code accepts as an input, and the fields that it needs."""
+        assert self._signature, "only a step with code has parameters"
+        input = self._signature.input
+        return input.shape(), frozenset(input.declared().get("required", ()))
 
     @property
     def _needs_several(self) -> bool:

@@ -6,12 +6,12 @@ import asyncio
 import re
 import secrets
 import sys
-import uuid
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from contextvars import copy_context
 from datetime import datetime, timedelta
 from typing import Any, Generic, NewType, NoReturn, Unpack, overload
+from uuid import UUID, uuid4
 
 from .._context import warn_once
 from .._definitions.entities import Handler, check_kind
@@ -22,7 +22,7 @@ from .._errors import Dropped, Fail, StepFailed
 from .._host import wire
 from .._ids import Id, id_text
 from .._inputs import Found, In, Inputs, Out, Probe, T, Ts, Undo
-from .._names import Readable, Request, Signal, Stream, View
+from .._names import Readable, Request, Signal, Stream, View, named
 from .._options import (
     BranchOptions,
     ChildOptions,
@@ -32,7 +32,6 @@ from .._options import (
     WaitOptions,
     options_for_host,
     required,
-    warn_of_unknown,
 )
 from .._places import place_of, place_of_code
 from .._step.attempt import Attempt
@@ -42,7 +41,9 @@ from .._values.marks import in_zone
 from .._values.records import Record
 from .._values.unread import unread_fields
 from . import guard
+from .arguments import check_helpers, check_missing_input, check_options
 from .branches import at_least_one, outputs_of, run_branches
+from .closures import Closure
 from .function import Function, Operation
 from .losers import Watched
 from .receive import Receive, Received, by_name
@@ -154,10 +155,12 @@ class Cx:
         """
         if not isinstance(step, Step):
             raise TypeError("cx.step needs a function with the decorator @step; for other functions use cx.run")
-        warn_of_unknown("cx.step", options, StepOptions)
         all_options = {**defaults_of(step, self._local_steps), **options}
         if all_options or undo or reconcile or key_name is not None:
             all_options |= {"undo": undo, "reconcile": reconcile, "key_name": key_name}
+            check_options(self._function, "cx.step", all_options, StepOptions, "undo", "reconcile", "key_name")
+        if input is _NO_INPUT:
+            check_missing_input(self._function, step)
         request = self._step_request(step, () if input is _NO_INPUT else (input, *more_inputs), all_options)
         if "queue" in request or request.get("movable") or step.name not in self._local_steps:
             request["output"] = step._output.shape()
@@ -176,7 +179,8 @@ class Cx:
     ) -> Op[Any]:
         """Runs a function as a step, without registering it. It always runs on the worker that executes the workflow.
 
-        A `lambda` has no type hints, so the workflow gets its output as plain dictionaries and lists.
+        A `lambda` has no type hints, so the workflow gets its output as plain dictionaries and lists. Pass a variable
+        that changes before the step ends as an input.
 
         Without an input or a `key_name`, a retry or a restart tells calls with the same name apart only by their order.
 
@@ -199,9 +203,10 @@ class Cx:
         """
         if options.get("movable"):
             raise TypeError("cx.run has no option movable, because only this worker has the code")
-        warn_of_unknown("cx.run", options, StepOptions, "undo", "reconcile", "key_name", "fingerprint")
-        closure = Step[Any, Any](name, code)
+        check_options(self._function, "cx.run", options, StepOptions, "undo", "reconcile", "key_name", "fingerprint")
+        closure = Closure(name, code)
         request = self._step_request(closure, (input, *more_inputs), {**options, "inline": True})
+        self._function.oversights.note_call(closure, request["input"])
         return self._await({"step": request}, name, closure._output, closure)
 
     def _step_request(
@@ -210,14 +215,15 @@ class Cx:
         input = self._function.send_input(f"the input of step {step.name}", *step._pack(inputs))
         if not options:
             return {"name": step.name, "input": input}
+        check_helpers(self._function, options, self._local_steps, input)
         fields: wire.StepRequest = self._step_fields(options)
         return fields | {"name": step.name, "input": input}
 
     def _step_fields(self, options: Mapping[str, Any]) -> Any:
         warn_of_role(options.get("undo"), self._local_steps, "undo", options.get("queue"))
         warn_of_role(options.get("reconcile"), self._local_steps, "probe", options.get("queue"))
-        named = {name: value.name if isinstance(value, Step) else value for name, value in options.items()}
-        return options_for_host(named)
+        by_names = {name: value.name if isinstance(value, Step) else value for name, value in options.items()}
+        return options_for_host(by_names)
 
     @overload
     def map(
@@ -272,11 +278,13 @@ class Cx:
         return self._map(step, items, {**options, "settle": True})
 
     def _map(self, step: Step[Any, Any], items: Iterable[Any], options: Any) -> Op[Any]:
-        warn_of_unknown("the map", options, ItemOptions, "settle")
+        check_options(self._function, "the map", options, ItemOptions, "settle")
         inputs = []
         for position, item in enumerate(items):
             packed = step._pack(item if step._needs_several else [item])
             inputs.append(self._function.send_input(f"item [{position}] of step {step.name}", *packed))
+        if inputs:
+            check_helpers(self._function, options, self._local_steps, inputs[0])
         request: wire.MapRequest = self._step_fields({**defaults_of(step, self._local_steps), **options})
         request |= {"name": step.name, "items": inputs}
         if "queue" in request or request.get("movable"):
@@ -289,11 +297,13 @@ class Cx:
     def child(self, workflow: Workflow[In | None, Out], **options: Unpack[ChildOptions]) -> Op[Out]: ...
     @overload
     def child(self, workflow: Workflow[In, Out], input: In, **options: Unpack[ChildOptions]) -> Op[Out]: ...
-    def child(self, workflow: Workflow[Any, Out], input: Any = None, **options: Unpack[ChildOptions]) -> Op[Out]:
+    @overload
+    def child(self, workflow: str, input: object = None, **options: Unpack[ChildOptions]) -> Op[Any]: ...
+    def child(self, workflow: Workflow[Any, Any] | str, input: Any = None, **options: Unpack[ChildOptions]) -> Op[Any]:
         """Starts a child run, and waits for its output. The child run is cancelled if this run ends first.
 
         Args:
-            workflow: The workflow of the child run.
+            workflow: The workflow of the child run, or its name.
             input: Its input.
             **options: See `ChildOptions`.
 
@@ -307,28 +317,33 @@ class Cx:
                 return await cx.child(checkout, "7", timeout=timedelta(days=7))
             ```
         """
-        warn_of_unknown("cx.child", options, ChildOptions)
+        check_options(self._function, "cx.child", options, ChildOptions)
+        workflow = named(Workflow, workflow)
         return self._child(workflow, input, options, workflow._output)
 
     @overload
     def detach(self, workflow: Workflow[In | None, Any], **options: Unpack[DetachOptions]) -> Op[str]: ...
     @overload
     def detach(self, workflow: Workflow[In, Any], input: In, **options: Unpack[DetachOptions]) -> Op[str]: ...
-    def detach(self, workflow: Workflow[Any, Any], input: Any = None, **options: Unpack[DetachOptions]) -> Op[str]:
+    @overload
+    def detach(self, workflow: str, input: object = None, **options: Unpack[DetachOptions]) -> Op[str]: ...
+    def detach(
+        self, workflow: Workflow[Any, Any] | str, input: Any = None, **options: Unpack[DetachOptions]
+    ) -> Op[str]:
         """Starts a child run that continues without this one, and returns its ID.
 
         In a handler, use `Cx.start`. A detached run goes on even if the request is refused afterwards.
 
         Args:
-            workflow: The workflow of the child run.
+            workflow: The workflow of the child run, or its name.
             input: Its input.
             **options: See `DetachOptions`.
 
         Raises:
             ChildFailed: The child run could not start.
         """
-        warn_of_unknown("cx.detach", options, DetachOptions)
-        return self._child(workflow, input, {**options, "detached": True}, converter_for(str))
+        check_options(self._function, "cx.detach", options, DetachOptions)
+        return self._child(named(Workflow, workflow), input, {**options, "detached": True}, converter_for(str))
 
     def _child(self, workflow: Workflow[Any, Any], input: object, options: Any, output: Converter) -> Op[Any]:
         what = f"workflow {workflow.name}"
@@ -365,19 +380,19 @@ class Cx:
                     return False
             ```
         """
-        named = Signal[Any](signal) if isinstance(signal, str) else signal
+        readable = named(Readable, signal)
         at = place_of()
 
         async def wait() -> Any:
-            return await self._open_wait(named, options, at, has_token=False)
+            return await self._open_wait(readable, options, at, has_token=False)
 
         return wait()
 
-    def open_wait(self, signal: Signal[T], **options: Unpack[WaitOptions]) -> OpenWait[T]:
+    def open_wait(self, signal: Signal[T] | str, **options: Unpack[WaitOptions]) -> OpenWait[T]:
         """Opens a wait at once, so that a step can send its token to someone. Await it later, like `Cx.wait`.
 
         Args:
-            signal: The name and the type of the answer.
+            signal: The name and the type of the answer, or only its name.
             **options: See `WaitOptions`.
 
         Example:
@@ -392,13 +407,13 @@ class Cx:
                     return False
             ```
         """
-        wait = self._open_wait(signal, options, place_of(), has_token=True)
+        wait = self._open_wait(named(Signal, signal), options, place_of(), has_token=True)
         if task := asyncio.current_task():
             task.add_done_callback(lambda ended: ended.cancelled() and wait.cancel())
         return wait
 
     def _open_wait(self, signal: Readable[T], options: WaitOptions, at: str, *, has_token: bool) -> OpenWait[T]:
-        warn_of_unknown("the wait", options, WaitOptions)
+        check_options(self._function, "the wait", options, WaitOptions)
         known = self._function.values.get(signal.name)
         with guard.unchecked():
             token = (known and known.popleft()) or secrets.token_hex(16)
@@ -613,11 +628,13 @@ class Cx:
     def start(self, workflow: Workflow[In | None, Any], id: Id) -> None: ...
     @overload
     def start(self, workflow: Workflow[In, Any], id: Id, input: In) -> None: ...
-    def start(self, workflow: Workflow[Any, Any], id: Id, input: Any = None) -> None:
+    @overload
+    def start(self, workflow: str, id: Id, input: object = None) -> None: ...
+    def start(self, workflow: Workflow[Any, Any] | str, id: Id, input: Any = None) -> None:
         """Starts a workflow together with the reply of this handler, so a handler that fails starts nothing.
 
         Args:
-            workflow: The workflow of the run.
+            workflow: The workflow of the run, or its name.
             id: The ID of the run. Nothing happens if a run with this ID and input exists, or has ended. If the
                 cluster refuses the start, for example for another input, the entity keeps it as a dead letter.
             input: Its input, of up to 256 KiB.
@@ -626,6 +643,7 @@ class Cx:
             RuntimeError: The caller is a workflow function.
         """
         self._require_handler("cx.start", "a workflow uses cx.detach")
+        workflow = named(Workflow, workflow)
         text = self._function.send_request_input(f"the input of workflow {workflow.name}", input, workflow._input)
         self._function.notify({"start": {"workflow": workflow.name, "id": id_text(id), "input": text}}, place_of())
 
@@ -663,9 +681,9 @@ class Cx:
                 await cx.signal("order-7", APPROVAL, True)
             ```
         """
-        named = Signal[Any](signal) if isinstance(signal, str) else signal
-        text = self._function.send_input(f"the signal {named.name}", value, named._sender)
-        return self._await({"signal": {"run": id_text(run), "name": named.name, "value": text}}, "cx.signal")
+        signal = named(Signal, signal)
+        text = self._function.send_input(f"the signal {signal.name}", value, signal._sender)
+        return self._await({"signal": {"run": id_text(run), "name": signal.name, "value": text}}, "cx.signal")
 
     def sleep(self, duration: Duration) -> Op[None]:
         """Sleeps for any length of time, even years, without using a worker. `asyncio.sleep` does the same.
@@ -769,6 +787,7 @@ class Cx:
         _, whole = undo._pack([None])
         converter = whole.fields.get("input", OWN_CLASS) if isinstance(whole, Record) else OWN_CLASS
         text = self._function.send_input(f"the input of undo {undo.name}", input, converter)
+        check_helpers(self._function, {"undo": undo}, self._local_steps, text)
         return self._await({"add_undo": {"undo": undo.name, "input": text}}, "cx.add_undo")
 
     def mark(self) -> Op[Mark]:
@@ -863,14 +882,14 @@ class Cx:
             self._function.notify({"unread_fields": {"fields": unread}}, place_of())
         return state
 
-    def publish(self, view: View[T], value: T) -> None:
+    def publish(self, view: View[T] | str, value: T) -> None:
         """Publishes a value that clients read with `Run.view`, even while no worker runs.
 
         It replaces the previous value of the view. A value that cannot be recorded is left out, and the run gets a
         warning.
 
         Args:
-            view: The name and the type of the value.
+            view: The name and the type of the value, or only its name.
             value: The value, of up to 256 KiB.
 
         Example:
@@ -881,6 +900,7 @@ class Cx:
                 await cx.sleep(60)
             ```
         """
+        view = named(View, view)
         try:
             text = self._function.send_value(f"the view {view.name}", value, view._sender)
         except BadValue as cause:
@@ -888,13 +908,13 @@ class Cx:
         else:
             self._function.request({"publish": {"view": view.name, "value": text}}, place_of())
 
-    def emit(self, stream: Stream[T], piece: T) -> None:
+    def emit(self, stream: Stream[T] | str, piece: T) -> None:
         """Adds a piece to a stream, exactly once. A piece that cannot be recorded is left out with a warning.
 
         Each piece is recorded in the journal, so use this for a few events. Emit many pieces with `Attempt.emit`.
 
         Args:
-            stream: The name and the type of the pieces.
+            stream: The name and the type of the pieces, or only its name.
             piece: The piece, of up to 256 KiB.
 
         Example:
@@ -908,6 +928,7 @@ class Cx:
                 cx.emit(EVENTS, "delivered")
             ```
         """
+        stream = named(Stream, stream)
         try:
             text = self._function.send_value(f"a piece of stream {stream.name}", piece, stream._sender)
         except BadValue as cause:
@@ -915,15 +936,17 @@ class Cx:
         else:
             self._function.request({"emit": {"stream": stream.name, "pieces": [text]}}, place_of())
 
-    def set_attribute(self, name: str, value: str | int | bool) -> None:
+    def set_attribute(self, name: str, value: str | int | bool | UUID) -> None:
         """Sets one of at most eight attributes, by which `Client.runs` finds the run.
 
         A value that cannot be recorded is left out, and the run gets a warning.
 
         Args:
             name: The name of the attribute.
-            value: A string of up to 200 bytes, an integer of 64 bits, or a bool.
+            value: A string of up to 200 bytes, an integer of 64 bits, or a bool. A `UUID` stands for its text.
         """
+        if isinstance(value, UUID):
+            value = str(value)
         if isinstance(value, str) or (isinstance(value, int) and abs(value) < 2**63):
             self._function.request({"attribute": {"name": name, "value": value}}, place_of())
         else:
@@ -941,9 +964,9 @@ class Cx:
         bits: int = self._function.record("random", lambda: secrets.randbits(64))
         return (bits >> 11) / (1 << 53)
 
-    def uuid(self) -> uuid.UUID:
+    def uuid(self) -> UUID:
         """Returns a random UUID. It is recorded, so that every replay gets the same one."""
-        return uuid.UUID(int=self._function.record("uuid", lambda: uuid.uuid4().int))
+        return UUID(int=self._function.record("uuid", lambda: uuid4().int))
 
     def scheduled_for(self) -> datetime | None:
         """Returns the time for which a schedule has started this run, in its zone. It is None for other runs.
@@ -1004,7 +1027,7 @@ class Cx:
         return guard.unchecked() if allow_io else guard.allowing_clocks()
 
     def _await(
-        self, action: wire.Action, what: str, output: Converter | None = None, closure: Step[Any, Any] | None = None
+        self, action: wire.Action, what: str, output: Converter | None = None, closure: Closure | None = None
     ) -> Op[Any]:
         at = place_of(sys._getframe(1).f_back)  # the caller is a method of this class
         key = id(action)
@@ -1014,6 +1037,7 @@ class Cx:
             unstarted.pop(key, None)
             started: Operation[Any] = Operation(self._function, action, at, what, output)
             if closure:
+                closure.has_begun = True
                 self._function.closures[started._op] = closure, copy_context()
             return await started
 

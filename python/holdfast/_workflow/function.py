@@ -30,6 +30,7 @@ from .._values import (
 )
 from .._values.unread import unread_fields
 from . import guard
+from .closures import Closure
 from .loop import Future, Loop
 from .oversights import Oversights
 
@@ -142,7 +143,7 @@ class Function(Loop):
         self.findings = findings
         self.in_turn = threading.Lock()
         self.open: dict[int, Operation[Any]] = {}
-        self.closures: dict[int, tuple[Any, contextvars.Context]] = {}
+        self.closures: dict[int, tuple[Closure, contextvars.Context]] = {}
         """The steps of `cx.run` with the contexts of their callers, by their operations."""
         self.values: dict[str, deque[str | None]] = {}
         """The recorded values and tokens that the function has not requested yet, by name."""
@@ -291,7 +292,8 @@ class Function(Loop):
             why = f"the output of {operation._what} at {operation._at} is of another type: {cause}"
             return self.break_with(f"{why}; register code that can read it, then resume the run")
         del self.open[op]
-        self.closures.pop(op, None)
+        if inline := self.closures.pop(op, None):
+            self.oversights.note_end(inline[0], operation._at)
         if "failed" in event:
             operation.set_exception(outcome)
         else:
