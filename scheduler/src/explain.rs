@@ -35,7 +35,10 @@ use crate::{
     views::{self, AnyRun, OpenView, Reader},
 };
 
-pub use self::{for_log::for_log, pause::pause_reason};
+pub use self::{
+    for_log::for_log,
+    pause::{pause_reason, without_panic},
+};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Explanation {
@@ -110,6 +113,7 @@ pub fn run_for<R: ReadRows + ?Sized>(
         AnyRun::Final(run) => (&run.id, Vec::new()),
         AnyRun::Live(run) => {
             let mut evidence = evidence(run, now);
+            evidence.extend(pause::advice_on_policy(run));
             evidence.extend(second_tries::evidence(rows, run)?);
             evidence.extend(signals::ignored(run));
             evidence.extend(signals::unread(rows, run)?);
@@ -200,7 +204,7 @@ fn explain_open_run<R: ReadRows + ?Sized>(
         ),
         Mode::Paused { reason, .. } => with_reason("paused by a person".to_owned(), reason),
         Mode::Quarantined { evidence, .. } => {
-            with_reason("quarantined".to_owned(), quarantine_reason(evidence))
+            with_reason("quarantined".to_owned(), &quarantine_reason(evidence))
         }
         Mode::Scheduled { .. } | Mode::Undoing { .. } | Mode::Live if run.waits_for_turn() => {
             explain_turn(rows, queues, run, now)?
@@ -230,11 +234,12 @@ fn explain_open_run<R: ReadRows + ?Sized>(
 }
 
 /// The reason for a quarantine as people read it, without the ids of worker processes that do not exist any more.
-pub fn quarantine_reason(stored: &str) -> &str {
+pub fn quarantine_reason(stored: &str) -> String {
     if !stored.starts_with("its worker died ") && !stored.contains(LOST_WORKERS) {
-        return stored;
+        return without_panic(stored).into_owned();
     }
-    stored.split_once(": ").map_or(stored, |(reason, _)| reason)
+    let reason = stored.split_once(": ").map_or(stored, |(reason, _)| reason);
+    reason.to_owned()
 }
 
 /// Says which run has to end first, and why that has not happened yet.

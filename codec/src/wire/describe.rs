@@ -147,7 +147,7 @@ fn live_run<R: ReadRows + ?Sized>(rows: &R, run: &Run) -> Result<v1::RunDescript
     };
     let worker = session.map(|session| session.worker.to_string());
     let reason = match &run.mode {
-        Mode::Quarantined { evidence, .. } => explain::quarantine_reason(evidence).to_owned(),
+        Mode::Quarantined { evidence, .. } => explain::quarantine_reason(evidence),
         Mode::Paused { reason, .. } => explain::pause_reason(run, reason),
         Mode::Undoing {
             end: End::Cancelled(reason),

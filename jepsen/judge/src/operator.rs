@@ -50,10 +50,9 @@ impl<'a> Play<'a> {
     async fn unblock(&mut self, seen: &SeenRun) -> Result<bool> {
         let run = self.run(&seen.id);
         let has_bug = seen.status == Status::Quarantined
-            || seen
-                .description
-                .reason
-                .contains("its function has panicked");
+            || ["its function has panicked", "its function has failed"]
+                .iter()
+                .any(|words| seen.description.reason.contains(words));
         if has_bug && seen.label.is_none() {
             // A refusal says that it is ending, or that its steps still run.
             _ = self.theatre.stage.move_run(&seen.id, self.version);

@@ -1,9 +1,14 @@
 //! Says why the system has paused a run, and names the steps and undos that wait for a person.
 
+use std::borrow::Cow;
+
 use super::{number_if, repeated, with_reason};
 use crate::{
     ids::{Name, OperationNo},
-    values::{run::Run, step::Attempts},
+    values::{
+        run::{Mode, Run},
+        step::Attempts,
+    },
 };
 
 /// A step or an undo that continues only if a person decides about it.
@@ -49,12 +54,47 @@ pub fn pause_reason(run: &Run, stored: &str) -> String {
         " gave up after 1 attempt: ",
         1,
     );
-    let reason = reason.trim_end_matches([':', ' ']);
+    let reason = without_panic(reason.trim_end_matches([':', ' ']));
     match stuck.len() {
-        0 | 1 => reason.to_owned(),
+        0 | 1 => reason.into_owned(),
         2 => format!("{reason} (1 more is stuck)"),
         all => format!("{reason} ({} more are stuck)", all - 1),
     }
+}
+
+/// People often expect that a step fails after its last attempt.
+pub(super) fn advice_on_policy(run: &Run) -> Option<String> {
+    let Mode::Paused {
+        reason,
+        by_system: true,
+        ..
+    } = &run.mode
+    else {
+        return None;
+    };
+    let advice = "to let the workflow catch such a failure, give the step a retry policy that ends with \"fail\"";
+    let (cause, _) = reason.split_once(':')?;
+    cause.contains(" gave up after ").then(|| advice.to_owned())
+}
+
+/// Every failure of a workflow function is stored as a panic, which Python and TypeScript do not have. The workers of
+/// these languages write "failed after" where those of Rust write "panicked after".
+pub fn without_panic(stored: &str) -> Cow<'_, str> {
+    let is_of_guest = stored.starts_with("its function ")
+        && stored.contains(" failed after ")
+        && !stored.contains(" panicked after ");
+    if !is_of_guest {
+        return Cow::Borrowed(stored);
+    }
+    let reworded = stored
+        .replacen("its function panicked ", "its function failed ", 1)
+        .replacen(
+            "its function has panicked, ",
+            "its function has failed, ",
+            1,
+        )
+        .replacen("; the panic: ", "; the error: ", 1);
+    Cow::Owned(reworded)
 }
 
 fn stuck(run: &Run) -> Vec<Stuck<'_>> {

@@ -130,7 +130,9 @@ fn errors_of_open_run(run: &Run) -> Vec<RunError> {
         });
     }
     if let Mode::Quarantined { evidence, .. } = &run.mode {
-        errors.push(RunError::new(workflow, None, None, evidence, run.started));
+        // Notices of trouble, which are stored, do not use this one.
+        let reason = crate::explain::without_panic(evidence);
+        errors.push(RunError::new(workflow, None, None, &reason, run.started));
     }
     if let Some(end) = run.planned_end() {
         let step = run.failed_step(end);

@@ -183,7 +183,10 @@ fn a_run_that_is_scheduled_or_paused_says_until_when_or_why() {
     story.advance(&mut driver, vec![failed], vec![]);
     let expected = Explanation {
         sentence: "paused by the system: charge gave up after 1 attempt: 503".into(),
-        evidence: vec!["charge: stuck: 503".into()],
+        evidence: vec![
+            "charge: stuck: 503".into(),
+            "to let the workflow catch such a failure, give the step a retry policy that ends with \"fail\"".into(),
+        ],
     };
     assert_eq!(story.explanation(&id), expected);
 }
@@ -253,7 +256,7 @@ fn a_paused_run_names_a_step_that_is_still_stuck_with_its_number() {
         "paused by the system: pay-one (#1) gave up after 1 attempt: 503 (1 more is stuck)"
     );
     let stuck = ["pay-one (#1): stuck: 503", "pay-one (#3): stuck: 503"];
-    assert_eq!(story.explanation(&id).evidence, stuck);
+    assert_eq!(story.explanation(&id).evidence[..2], stuck);
     let seen_at_the_bank = StatedOutcome::Done(bytes("1"));
     story.send(settle(
         &id,
