@@ -10,6 +10,7 @@ use std::{
 use holdfast_proto::v1::{intent, outcome};
 
 use super::{
+    changed_input::InputType,
     map_items::MapItems,
     state::{Released, Requested, Ticket, WaitKind, WorkflowState},
     step_body::StepBody,
@@ -39,6 +40,8 @@ pub(super) struct Operation {
     pub(super) state: Rc<WorkflowState>,
     pub(super) key: OperationKey,
     pub(super) digests: Digests,
+    /// With it, a replay accepts a harmless change of the input.
+    pub(super) input_type: Option<InputType>,
     /// The options of the operation, until it has a journal entry.
     pub(super) kind: Option<intent::Kind>,
     pub(super) entry: Option<u32>,
@@ -71,6 +74,7 @@ impl Operation {
             state,
             key,
             digests: Digests::default(),
+            input_type: None,
             kind: Some(kind),
             entry: None,
             ticket: None,
@@ -88,6 +92,7 @@ impl Operation {
 
     /// Starts the operation, or lets it wait for room. Only a map has items.
     pub(super) fn begin(&mut self, items: Option<MapItems>) {
+        let changed = self.take_changed_input(items.as_ref());
         let kind = self.kind.take().expect("an operation starts only once");
         (self.wait, self.waits_forever) = match &kind {
             intent::Kind::Wait(wait) => (Some(WaitKind::Signal), wait.timeout_ms == 0),
@@ -109,6 +114,9 @@ impl Operation {
         match self.state.start_or_hold(&self.key, requested) {
             Ok(entry) => self.entry = Some(entry),
             Err(ticket) => self.ticket = Some(ticket),
+        }
+        if let Some(changed) = changed {
+            self.state.check_input(changed);
         }
     }
 
