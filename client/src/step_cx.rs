@@ -10,7 +10,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use holdfast_proto::trace::TraceOrigin;
+use holdfast_proto::{once, trace::TraceOrigin};
 use serde::{Serialize, de::DeserializeOwned};
 use tokio_util::sync::CancellationToken;
 
@@ -345,6 +345,8 @@ impl StepCx {
                 format!("{unrecordable}: {loss}"),
             ));
         }
+        // The mark has no data of the program, and the core has to recognize it.
+        let encoded = encoded.filter(|_| json != once::MARK);
         self.0.saver.save(json, encoded).await
     }
 

@@ -5,5 +5,6 @@
 
 pub mod collected;
 pub mod details;
+pub mod once;
 pub mod partition;
 pub mod shell;

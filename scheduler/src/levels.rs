@@ -346,3 +346,5 @@ pub const PROBES_AFTER_FAILURES: FeatureLevel = RELEASE_0_6_0;
 pub const OVERDUE_LEASES_KEPT: FeatureLevel = RELEASE_0_6_0;
 /// Steps, timers and waits each have their own bound of open operations.
 pub const OPEN_OPERATIONS_BY_KIND: FeatureLevel = RELEASE_0_6_0;
+/// The undo of a completed step learns that the step has used `once`.
+pub const MARK_OF_ONCE_KEPT: FeatureLevel = RELEASE_0_6_0;

@@ -15,7 +15,7 @@ use crate::{
 };
 
 pub(crate) const SIGNAL: &str = "cx.signal";
-const ADD_UNDO: &str = "cx.add_undo";
+pub(crate) const ADD_UNDO: &str = "cx.add_undo";
 
 /// The input of the step that sends a signal.
 #[derive(Serialize, Deserialize)]

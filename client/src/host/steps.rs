@@ -77,6 +77,8 @@ pub(super) enum ToGuest<'a> {
         role: Option<Role>,
         #[serde(skip_serializing_if = "Vec::is_empty")]
         lacks: Vec<&'static str>,
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        undoes_step: bool,
     },
 }
 
@@ -156,6 +158,7 @@ impl Host {
             lease_end_ms: lease_end_ms(&cx),
             role: cx.0.usage.role(),
             lacks: cx.0.usage.lacks(),
+            undoes_step: cx.0.usage.undoes_step,
         };
         let (answer, answered) = oneshot::channel();
         let on_answer = move |outcome| drop(answer.send(outcome));

@@ -6,11 +6,15 @@
 use holdfast_proto::v1;
 use serde::Serialize;
 
+use crate::cx::builtin_steps::ADD_UNDO;
+
 /// The default stands for a step that the worker of its run executes.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Usage {
     purpose: v1::Purpose,
     options: Option<v1::OptionsOfCall>,
+    /// It is known to be the undo of a step of the program, and not one that `cx.add_undo` has added.
+    pub(super) undoes_step: bool,
 }
 
 #[derive(Serialize)]
@@ -26,6 +30,7 @@ impl Usage {
         Self {
             purpose: execute.purpose(),
             options: execute.options,
+            undoes_step: !matches!(execute.step_asked.as_str(), "" | ADD_UNDO),
         }
     }
 

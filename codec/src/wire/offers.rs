@@ -584,6 +584,7 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
             key_asked: key(KeyPurpose::Step),
             progress: attempts.progress.clone().unwrap_or_default(),
             saved: attempts.saved_value().cloned().unwrap_or_default(),
+            step_asked: undo.step.to_string(),
             saved_by_step: undo.saved_by_step.clone().unwrap_or_default(),
             generation: run.generation.0,
             traceparent: wire::traceparent(run.caller_span()),

@@ -457,6 +457,7 @@ class HostCallStep(TypedDict):
     number: int
     role: NotRequired[Role]
     run: str
+    undoes_step: NotRequired[bool]
 
 class HostCallStop(TypedDict):
     attempt: int

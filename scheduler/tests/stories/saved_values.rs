@@ -1,12 +1,15 @@
 //! Values that steps save for their next attempts, such as the id of a job that runs elsewhere.
 
-use holdfast_scheduler::{bounds, values::step::Attempts};
+use holdfast_scheduler::{bounds, levels, values::step::Attempts};
 
 use super::{deploys::move_now, *};
 
 /// Begins with a run whose step `charge` is being executed by worker `w1`.
 fn running_step() -> (Story, SessionId, Driver) {
-    let mut story = Story::new();
+    running_step_in(Story::new())
+}
+
+fn running_step_in(mut story: Story) -> (Story, SessionId, Driver) {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
@@ -122,6 +125,22 @@ fn a_completed_step_leaves_no_saved_value() {
     let run = story.live_run(&id);
     assert!(run.step(OperationNo(0)).is_none());
     assert_eq!(run.undos[0].saved_by_step, None);
+}
+
+#[test]
+fn the_undo_of_a_completed_step_gets_the_mark_of_once() {
+    let mark = r#""holdfast.once""#;
+    for (level, kept) in [
+        (levels::RELEASE_0_5_0, None),
+        (levels::MARK_OF_ONCE_KEPT, Some(bytes(mark))),
+    ] {
+        let (mut story, _, mut driver) = running_step_in(Story::with_level(level));
+        let id = driver.run.clone();
+        save(&mut story, &id, driver.grants[0].fence, mark);
+        let done = driver.done(0);
+        story.advance(&mut driver, vec![done], vec![wait_for("go", None)]);
+        assert_eq!(story.live_run(&id).undos[0].saved_by_step, kept);
+    }
 }
 
 #[test]

@@ -143,7 +143,7 @@ export class Claim {
       return false;
     }
     // Neither `cx.addUndo` nor a mock writes a row.
-    const hasRunCode = "undoes_step" in attempt.call && !attempt.pipe.options.isTest;
+    const hasRunCode = attempt.call.undoes_step && !attempt.pipe.options.isTest;
     if (this.#stepHasMark || (this.#options.fromStart && hasRunCode)) {
       throw new Unsure(
         "its step has completed with `once`, but has no row in holdfast_steps, so the database may have lost that " +

@@ -526,6 +526,7 @@ export interface HostCallStep {
   number: number;
   role?: Role;
   run: string;
+  undoes_step?: boolean;
 }
 
 export interface HostCallStop {

@@ -2,6 +2,8 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use holdfast_common::once;
+
 use crate::{
     apply_context::ApplyContext,
     commands::{
@@ -238,7 +240,7 @@ pub fn close_withdrawn_step<R: Rows>(
 }
 
 /// Removes a step that has its outcome or is not needed any more. If it ended without an output, its
-/// undo keeps the value that it had saved.
+/// undo keeps the value that it had saved. The mark of `once` is kept in any case.
 pub fn close_step<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
@@ -248,9 +250,11 @@ pub fn close_step<R: Rows>(
     let step = run.step(operation);
     let saved = step.and_then(|step| step.attempts.saved_value().cloned());
     run.open.remove(&operation);
+    let keeps_mark =
+        saved.as_deref() == Some(once::MARK) && context.level >= levels::MARK_OF_ONCE_KEPT;
     if saved.is_some()
         && let Some(undo) = run.undo_mut(operation)
-        && undo.output_seq.is_none()
+        && (undo.output_seq.is_none() || keeps_mark)
     {
         undo.saved_by_step = saved;
     }
