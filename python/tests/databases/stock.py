@@ -5,7 +5,7 @@ import socket
 import socketserver
 import sqlite3
 import sys
-from contextlib import suppress
+from contextlib import closing, suppress
 from itertools import count
 from pathlib import Path
 from threading import Thread
@@ -23,11 +23,16 @@ class Proxy(socketserver.ThreadingTCPServer):
 
     def __init__(self):
         super().__init__(("127.0.0.1", 0), None)
-        self.completed, self.loses = [], None
+        self.completed, self.loses, self._servers, self._stale = [], None, set(), set()
         Thread(target=self.serve_forever, args=[0.01], daemon=True).start()
+
+    def break_idle_connections(self):
+        """The worker notices this only at its next request, as after a firewall has forgotten them."""
+        self._stale = set(self._servers)
 
     def finish_request(self, worker, _):
         with socket.create_connection(("127.0.0.1", int(os.environ["PGPORT"]))) as server, suppress(OSError):
+            self._servers.add(server)
             worker.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             server.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             Thread(target=self._pass_requests, args=[worker, server], daemon=True).start()
@@ -42,7 +47,7 @@ class Proxy(socketserver.ThreadingTCPServer):
 
     def _pass_requests(self, worker, server):
         with suppress(OSError):
-            while (data := worker.recv(65536)) and not self._is_lost("request", data):
+            while (data := worker.recv(65536)) and server not in self._stale and not self._is_lost("request", data):
                 server.sendall(data)
         with suppress(OSError):
             server.shutdown(socket.SHUT_RDWR)
@@ -57,6 +62,7 @@ class Proxy(socketserver.ThreadingTCPServer):
 def new_database(name):
     with psycopg.connect(autocommit=True) as server:
         server.execute(f'CREATE DATABASE "{name}"')
+        server.execute(f"ALTER DATABASE \"{name}\" SET deadlock_timeout = '300ms'")
     return psycopg.connect(dbname=name, autocommit=True)
 
 
@@ -64,10 +70,12 @@ class Stock:
     def __init__(self, node, name):
         self.node, self.name, self.proxy, self._numbers = node, name, Proxy(), count()
         self.library, _, dialect = name.partition("-")
-        self._file = str(node.folder / f"{name}.db") if dialect == "sqlite" else ""
-        self.db = sqlite3.connect(self._file, isolation_level=None) if self._file else new_database(name)
+        self.file = str(node.folder / f"{name}.db") if dialect == "sqlite" else ""
+        self.db = sqlite3.connect(self.file, isolation_level=None) if self.file else new_database(name)
         self.db.execute("CREATE TABLE stock (sku text PRIMARY KEY, count integer)")
         self.db.execute(hf.STEPS_TABLE_SQL)
+        with closing(sqlite3.connect(node.folder / f"{name}-other.db")) as other:
+            other.execute("CREATE TABLE audit (line integer)")
         self.worker = self.start()
         self.worker.wait_for("connected to")
 
@@ -77,33 +85,33 @@ class Stock:
         self.proxy.shutdown()
         self.proxy.server_close()
 
-    def start(self, *arguments, **variables):
+    def start(self, *arguments):
         command = [sys.executable, Path(__file__).with_name("stock_worker.py")]
         if self.library in ("drizzle", "kysely"):
             command = ["node", PACKAGE.parent / "typescript/test/databases/stock-worker.js"]
         node = self.node
-        variables |= {"LIBRARY": self.library, "NAME": self.name, "SQLITE": self._file, "FOLDER": str(node.folder)}
+        variables = {"LIBRARY": self.library, "NAME": self.name, "SQLITE": self.file, "FOLDER": str(node.folder)}
         variables |= {"PGPORT": str(self.proxy.server_address[1]), "PGSSLMODE": "disable", "PGGSSENCMODE": "disable"}
         variables |= {"PGDATABASE": self.name, "HOLDFAST_ENDPOINTS": node.address, "PYTHONPATH": str(PACKAGE)}
         node.processes.append(Process([*command, *arguments], node.folder / f"{len(node.processes)}.log", **variables))
         return node.processes[-1]
 
-    def deploy(self, **variables):
-        self.worker.process.terminate()
-        self.worker.exit_code()
-        self.worker = self.start(**variables)
-
-    def add_item(self):
-        sku = f"{self.name}-{next(self._numbers)}"
+    def add_item(self, setup="default"):
+        sku = f"{setup}-{self.name}-{next(self._numbers)}"
         self.db.execute(f"INSERT INTO stock VALUES ('{sku}', 10)")
         return sku
 
-    def order(self, faults=None, sku=None, **order):
+    def order(self, faults=None, setup="default", sku=None, code=None, **order):
         """Starts a run whose ID is the SKU of an item with a stock of 10."""
-        sku = sku or self.add_item()
+        sku = sku or self.add_item(setup)
+        if code:
+            self.change_code(sku, code)
         for point, fault in (faults or {}).items():
             (self.node.folder / f"{sku}.{point}").write_text(fault)
         return self.node.run(self.name, sku, {"sku": sku, **order})
+
+    def change_code(self, sku, variant):
+        (self.node.folder / f"{sku}-{variant}").touch()
 
     def has_met_faults(self, run):
         return not list(self.node.folder.glob(f"{run.id}.*"))
