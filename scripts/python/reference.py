@@ -60,7 +60,11 @@ TOPICS = [
         "[Effects and undo](../workflows/effects.md) explains idempotency keys, undos and probes.",
         "Attempt Undo Probe Found",
     ),
-    Topic("Databases", "The guide is [Databases](../workflows/databases.md).", "once prune_steps steps_table STEPS_TABLE_SQL"),
+    Topic(
+        "Databases",
+        "The guide is [Databases](../workflows/databases.md).",
+        "once prune_steps steps_table STEPS_TABLE_SQL",
+    ),
     Topic(
         "Workers",
         "The guide is [Run workers](../workflows/workers.md).",
