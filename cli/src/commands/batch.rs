@@ -33,7 +33,7 @@ const PRINTED_REFUSALS_MAX: usize = 10;
 
 #[derive(clap::Subcommand)]
 pub enum Batch {
-    /// Start a run for each row of a CSV file or of JSON Lines
+    /// Start a run for each row of a CSV file or each object of a JSON file
     #[command(
         after_help = "Examples:\n  holdfast batch start invoices.csv --workflow invoice --dry-run\n  holdfast batch start orders.jsonl --workflow order --id-column number --id-prefix order- --yes"
     )]

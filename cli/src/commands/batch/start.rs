@@ -12,6 +12,7 @@ mod encoding;
 mod formats;
 mod input;
 mod json_lines;
+mod json_strings;
 mod numbers;
 mod plan;
 mod preview;
@@ -53,7 +54,7 @@ const AT_ONCE: usize = 32;
 
 #[derive(clap::Args)]
 pub struct Start {
-    /// CSV or JSON Lines, or - for stdin
+    /// CSV, JSON Lines or a JSON array, or - for stdin
     file: PathBuf,
     /// Workflow of the runs
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]

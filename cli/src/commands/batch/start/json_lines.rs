@@ -1,4 +1,4 @@
-//! Builds a run from each line of a file of JSON Lines, whose values keep their types and digits.
+//! Builds a run from each object in a file of JSON Lines or in a JSON array. Values keep their types and digits.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -14,7 +14,6 @@ use serde_json::{Value, value::RawValue};
 
 use super::{
     Layout,
-    cells::CellType,
     numbers::is_digits,
     plan::{self, Plan, Refusal, Row, quoted},
     written_json,
@@ -27,62 +26,98 @@ pub(super) fn is_json(text: &str) -> bool {
     // Comments may come first.
     let first = lines.find(|line| !line.is_empty() && !line.starts_with(['#', '/']));
     let first = first.unwrap_or_default();
-    first.starts_with('{') || (first.starts_with('[') && json::value(text).is_ok())
+    // The name of a column may begin with a bracket too.
+    let has_objects = || {
+        text.trim_start()
+            .trim_start_matches('[')
+            .trim_start()
+            .starts_with('{')
+    };
+    first.starts_with('{')
+        || (first.starts_with('[') && (has_objects() || json::value(text).is_ok()))
 }
 
-/// Reads all lines. An error concerns the whole file.
+/// The JSON of one run.
+struct Entry<'a> {
+    line: usize,
+    json: &'a str,
+}
+
+/// Reads all objects. An error concerns the whole file.
 pub(super) fn read(text: &str, layout: &Layout, shape: &Shape) -> Result<Plan, String> {
-    verify_lines(text)?;
     let mut plan = Plan::default();
-    for (line, content) in (1..).zip(text.lines()) {
-        // Files that were joined have a byte order mark in the middle.
-        let content = content.trim_start_matches('\u{feff}');
-        if content.trim().is_empty() {
-            continue;
-        }
-        match row(line, content, layout, shape) {
+    let entries = entries(text, &mut plan.notes)?;
+    for entry in &entries {
+        match row(entry.line, entry.json, layout, shape) {
             Ok(row) => plan.rows.push(row),
             Err(refusal) => plan.refused.push(refusal),
         }
     }
-    verify_named_fields(text, layout)?;
+    verify_named_fields(&entries, layout)?;
     Ok(plan)
 }
 
-/// The shape without the fields that `--type FIELD=json` leaves to the worker.
-pub(super) fn checked_shape(declared: &Shape, layout: &Layout) -> Result<Shape, String> {
+/// The shape without the fields whose types `--type` has chosen.
+pub(super) fn checked_shape(declared: &Shape, layout: &Layout) -> Shape {
     let mut shape = declared.clone();
     for typed in &layout.types {
-        if typed.cell_type != CellType::Json {
-            return Err(
-                "the values of JSON Lines have their types already; leave out --type".to_owned(),
-            );
-        }
         if layout.input_column.is_some() || !plan::takes_object(declared) {
             shape = Shape::default();
         }
         shape.properties.remove(&typed.column);
     }
-    Ok(shape)
+    shape
 }
 
-fn verify_lines(text: &str) -> Result<(), String> {
-    let text = text.trim_start();
-    let (what, filter) = if text.starts_with('[') {
-        ("it is one JSON array", "'.[]'")
-    } else if text.lines().next().map(str::trim) == Some("{") {
-        ("its objects span several lines", ".")
+fn entries<'a>(text: &'a str, notes: &mut Vec<String>) -> Result<Vec<Entry<'a>>, String> {
+    let content = text.trim_start();
+    let values: Result<Vec<&RawValue>, _> = if content.starts_with('[') {
+        serde_json::from_str(text)
+    } else if content.lines().next().map(str::trim) == Some("{") {
+        serde_json::Deserializer::from_str(text)
+            .into_iter()
+            .collect()
     } else {
-        return Ok(());
+        return Ok(lines(text));
     };
-    Err(format!(
-        "{what}; write each object on a line of its own, for example with `jq -c {filter}`"
-    ))
+    let values =
+        values.map_err(|cause| format!("it is not JSON: {}", json::explain(text, &cause)))?;
+    let (mut entries, mut line, mut counted) = (Vec::new(), 1, 0);
+    for json in values.into_iter().map(RawValue::get) {
+        let start = json.as_ptr().addr() - text.as_ptr().addr();
+        line += text[counted..start].matches('\n').count();
+        counted = start;
+        entries.push(Entry { line, json });
+    }
+    // Rows are told apart by their lines.
+    if entries.windows(2).any(|pair| pair[0].line == pair[1].line) {
+        notes.push("Several objects share a line, so the lines below count the objects".to_owned());
+        for (position, entry) in (1..).zip(&mut entries) {
+            entry.line = position;
+        }
+    }
+    Ok(entries)
+}
+
+fn lines(text: &str) -> Vec<Entry<'_>> {
+    (1..)
+        .zip(text.lines())
+        // Files that were joined have a byte order mark in the middle.
+        .map(|(line, json)| Entry {
+            line,
+            json: json.trim_start_matches('\u{feff}'),
+        })
+        .filter(|entry| !entry.json.trim().is_empty())
+        .collect()
 }
 
 /// A line may lack a field that an option names. If all of them do, the name is misspelled.
-fn verify_named_fields(text: &str, layout: &Layout) -> Result<(), String> {
-    let objects = || text.lines().filter_map(|line| Object::parse(line).ok());
+fn verify_named_fields(entries: &[Entry<'_>], layout: &Layout) -> Result<(), String> {
+    let objects = || {
+        entries
+            .iter()
+            .filter_map(|entry| Object::parse(entry.json).ok())
+    };
     let named = layout.attr_column.iter().chain(&layout.ignore_column);
     let mut named = named.chain(&layout.tenant_column);
     let is_missing = |name: &&String| objects().all(|object| object.position(name).is_none());

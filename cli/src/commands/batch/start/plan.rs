@@ -9,7 +9,7 @@ use holdfast_proto::{
     shape::{Kind, Shape},
 };
 
-use super::{Layout, columns, json_lines, table::folded, written_json};
+use super::{Layout, columns, json_lines, json_strings, table::folded, written_json};
 use crate::words;
 
 /// Messages show this many characters of a value.
@@ -51,17 +51,19 @@ impl Refusal {
 }
 
 impl Plan {
-    /// Reads CSV or JSON Lines. An error concerns the whole file.
+    /// Reads CSV or JSON. An error concerns the whole file.
     pub(super) fn read(text: &str, layout: &Layout, shape: &Shape) -> Result<Self, String> {
         let (declared, is_json) = (shape.as_declared(), json_lines::is_json(text));
         let mut plan = if is_json {
-            json_lines::read(text, layout, declared)?
+            let mut plan = json_lines::read(text, layout, declared)?;
+            json_strings::convert(&mut plan, layout, shape)?;
+            plan
         } else {
             columns::read(text, layout, declared)?
         };
         plan.refuse_mismatches(shape, DOES_NOT_FIT);
         if is_json {
-            let checked = json_lines::checked_shape(declared, layout)?;
+            let checked = json_lines::checked_shape(declared, layout);
             plan.refuse_inputs(DOES_NOT_FIT, |input| {
                 written_json::verify(input, &checked, layout.decimal)
             });

@@ -94,6 +94,28 @@ fn json_lines_give_the_same_runs_as_a_table() {
 }
 
 #[test]
+fn an_array_and_objects_over_several_lines_give_the_same_runs_as_a_table() {
+    let first = r#""id":"a1","amount":1234.50,"customer_no":"007","name":"Zoë""#;
+    let second = r#""id":"a2","amount":3,"customer_no":"8","name":"Lee, Jo""#;
+    for file in [
+        format!("[{{{first}}},{{{second}}}]"),
+        format!("[\n  {{\n{first}\n  }},\n  {{{second}}}\n]\n"),
+        format!("{{\n{first}\n}}\n{{\n{second}\n}}\n"),
+    ] {
+        assert_eq!(runs(&read(file, "").unwrap()), RUNS);
+    }
+}
+
+#[test]
+fn a_refused_object_of_an_array_is_named_by_its_line_or_else_by_its_position() {
+    let plan = read_as("{}", "[\n{\"id\":\"a\"},\n\n{\n}\n]", "").unwrap();
+    assert!(refusals(&plan).concat().starts_with("4: it has no field"));
+    let plan = read_as("{}", r#"[{"id":"a","n":1},{"id":"a","n":2}]"#, "").unwrap();
+    assert!(refusals(&plan)[0].starts_with("1: the id \"a\" is also in line 2"));
+    assert!(plan.rows.is_empty() && plan.notes[0].contains("count the objects"));
+}
+
+#[test]
 fn an_encoding_that_only_a_person_can_recognize_has_to_be_named() {
     let (file, ..) = encoding_rs::WINDOWS_1252.encode(PLAIN);
     let refused = read(&file, "").unwrap_err();
@@ -261,8 +283,8 @@ fn a_refused_line_of_json_is_named_and_the_others_start() {
         (r#"{"to":"b"}"#, "it has no field \"id\""),
         ("7", "\"7\" is not an object"),
         (
-            r#"{"id":"b","n":"7"}"#,
-            "the input {\"n\":\"7\"} does not fit: n: expected a whole number",
+            r#"{"id":"b","n":true}"#,
+            "the input {\"n\":true} does not fit: n: expected a whole number",
         ),
     ] {
         let shape = r#"{"type":["object"],"properties":{"n":{"type":["integer"]}}}"#;
@@ -281,8 +303,8 @@ fn a_file_whose_structure_is_unclear_starts_nothing() {
             "it is a workbook (.xlsx, .ods) or a ZIP archive; save the sheet as",
         ),
         ("\n", "it is empty"),
-        ("[{\"id\":1}]", "it is one JSON array"),
-        ("{\n\"id\":1\n}", "its objects span several lines"),
+        ("[{\"id\":1},]", "it is not JSON: trailing comma"),
+        ("{\n\"id\":1\n", "it is not JSON: "),
         (
             "no;name\n1;A\n",
             "it has no column \"id\" for the ids of the runs: line 1 has \"no\", \"name\"; name",

@@ -36,28 +36,46 @@ pub(super) fn verify(json: &str, shape: &Shape, mark: Option<DecimalMark>) -> Re
 
 /// Turns `3.0` into `3` where only an integer fits. pandas writes all numbers of a column with gaps in this way.
 pub(super) fn with_integers(json: &str, shape: &Shape) -> String {
-    let mut parts: Vec<(&str, &Shape)> = Vec::new();
+    map_values(json, shape, &mut |_, shape, value| {
+        let needs_integer =
+            shape.kinds.contains(&Kind::Integer) && !shape.kinds.contains(&Kind::Number);
+        needs_integer
+            .then(|| numbers::integer(value, Some(DecimalMark::Point)).ok())
+            .flatten()
+    })
+}
+
+/// Gets the path of a value, such as `address.zip`, its shape and its JSON. Returns other JSON to replace it.
+type Replace<'a> = dyn FnMut(&str, &Shape, &str) -> Option<String> + 'a;
+
+/// Replaces values that are neither objects nor arrays. All other bytes and the order of the fields stay.
+pub(super) fn map_values(json: &str, shape: &Shape, replace: &mut Replace<'_>) -> String {
+    map_values_at("", json, shape, replace)
+}
+
+fn map_values_at(path: &str, json: &str, shape: &Shape, replace: &mut Replace<'_>) -> String {
+    let unknown = Shape::default();
+    let mut parts: Vec<(String, &str, &Shape)> = Vec::new();
     if let Ok(fields) = serde_json::from_str::<BTreeMap<String, &RawValue>>(json) {
-        let known = fields
-            .into_iter()
-            .filter_map(|(name, field)| Some((field.get(), shape.properties.get(&name)?)));
-        parts.extend(known);
-    } else if let (Ok(items), Some(shape)) = (
-        serde_json::from_str::<Vec<&RawValue>>(json),
-        shape.items.as_deref(),
-    ) {
-        parts.extend(items.into_iter().map(|item| (item.get(), shape)));
-    } else if shape.kinds.contains(&Kind::Integer) && !shape.kinds.contains(&Kind::Number) {
-        return numbers::integer(json, Some(DecimalMark::Point))
-            .unwrap_or_else(|_| json.to_owned());
+        let separator = if path.is_empty() { "" } else { "." };
+        parts.extend(fields.into_iter().map(|(name, field)| {
+            let shape = shape.properties.get(&name).unwrap_or(&unknown);
+            (format!("{path}{separator}{name}"), field.get(), shape)
+        }));
+    } else if let Ok(items) = serde_json::from_str::<Vec<&RawValue>>(json) {
+        let shape = shape.items.as_deref().unwrap_or(&unknown);
+        let items = items.into_iter();
+        parts.extend(items.map(|item| (path.to_owned(), item.get(), shape)));
+    } else {
+        return replace(path, shape, json).unwrap_or_else(|| json.to_owned());
     }
-    // The parts are slices of `json`, so all other bytes and the order of the fields stay.
-    parts.sort_by_key(|(part, _)| part.as_ptr());
+    // The parts are slices of `json`.
+    parts.sort_by_key(|(_, part, _)| part.as_ptr());
     let (mut written, mut end) = (String::new(), 0);
-    for (part, shape) in parts {
+    for (path, part, shape) in parts {
         let start = part.as_ptr().addr() - json.as_ptr().addr();
         written += &json[end..start];
-        written += &with_integers(part, shape);
+        written += &map_values_at(&path, part, shape, replace);
         end = start + part.len();
     }
     written + &json[end..]
@@ -109,7 +127,8 @@ fn verify_scalar(json: &str, shape: &Shape, mark: Option<DecimalMark>) -> Result
             shape.formats.contains(&Format::Decimal) || !shape.kinds.contains(&Kind::String);
         if may_be_number && mark == Some(DecimalMark::Comma) && numbers::is_ambiguous(&text) {
             return Err(
-                "is ambiguous, and --decimal does not change JSON; write it like 1234.5".to_owned(),
+                "is ambiguous, and --decimal does not change JSON in a cell; write it like 1234.5"
+                    .to_owned(),
             );
         }
     }

@@ -182,7 +182,7 @@ fn the_rules_of_a_field_are_checked_without_rounding() {
 }
 
 #[test]
-fn json_is_checked_at_any_depth_and_never_changed() {
+fn json_in_a_cell_is_checked_at_any_depth_and_never_changed() {
     let list = format!(r#"{{"type":["array"],"items":{DECIMAL}}}"#);
     converts(&list, r#"[1.300,"19.90"]"#, "", r#"[1.300,"19.90"]"#);
     for (value, why) in [
@@ -192,10 +192,52 @@ fn json_is_checked_at_any_depth_and_never_changed() {
         ("[null]", "found null"),
     ] {
         refuses(&list, value, "--decimal comma", why);
-        let line = format!(r#"{{"id":"a","v":{value}}}"#);
-        let outcome = outcome(&with_field(&list), &line, "--decimal comma");
-        assert!(outcome.contains(why), "{outcome}");
     }
+}
+
+/// The outcome of a file of JSON Lines in which each line has one of these values.
+fn of_lines(shape: &str, values: &[&str], flags: &str) -> String {
+    let line = |(nth, value)| format!(r#"{{"id":"r{nth}","v":{value}}}"#);
+    let lines: Vec<String> = values.iter().enumerate().map(line).collect();
+    outcome(shape, &lines.join("\n"), flags)
+}
+
+#[test]
+fn a_string_in_a_json_file_that_does_not_fit_is_read_like_a_cell() {
+    let date = with_field(&formatted("date"));
+    assert_eq!(
+        of_lines(&date, &[r#""15.01.2027""#, r#""01.02.2027""#], ""),
+        r#"r0 {"v":"2027-01-15"}r1 {"v":"2027-02-01"}"#
+    );
+    let unclear = of_lines(&date, &[r#""01.02.2027""#], "");
+    assert!(unclear.contains(r#"in the field "v" is ambiguous; add --date-order"#));
+    let list = with_field(&format!(r#"{{"type":["array"],"items":{DECIMAL}}}"#));
+    assert_eq!(
+        of_lines(&list, &[r#"["19,90","1.300",1.300]"#], ""),
+        r#"r0 {"v":["19.90","1300",1.300]}"#
+    );
+    let strict = r#"{"type":["object"],"properties":{"v":{"type":["integer"]}}}"#;
+    assert_eq!(of_lines(strict, &[r#""7""#], ""), r#"r0 {"v":7}"#);
+}
+
+#[test]
+fn a_string_in_a_json_file_is_converted_to_the_type_that_an_option_chooses() {
+    let converted = of_lines("{}", &[r#""15.01.2027""#], "--type v=date");
+    assert_eq!(converted, r#"r0 {"id":"r0","v":"2027-01-15"}"#);
+    assert!(of_lines("{}", &["7"], "--type w=date").contains("no input has one as \"w\""));
+    let date = with_field(&formatted("date"));
+    let left = of_lines(&date, &[r#""15.01.2027""#], "--type v=json");
+    assert_eq!(left, r#"r0 {"v":"15.01.2027"}"#);
+}
+
+#[test]
+fn a_value_in_a_json_file_that_fits_is_sent_as_it_is_written() {
+    let decimal = with_field(DECIMAL);
+    assert_eq!(
+        of_lines(&decimal, &[r#""1.300""#], ""),
+        r#"r0 {"v":"1.300"}"#
+    );
+    assert!(of_lines(&decimal, &[r#""NaN""#], "").contains("is not a number"));
     let lenient = with_field(r#"{"type":["integer"]}"#);
     assert_eq!(
         outcome(&lenient, r#"{"id":"a","v":"7"}"#, ""),
