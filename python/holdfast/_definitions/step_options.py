@@ -14,7 +14,14 @@ _ROLES = {"undo": "it is used as an undo", "probe": "it is used as a probe"}
 _ADVICE = "give the option to its declaration in the workflow's program"
 
 
-def defaults_of(step: Step[Any, Any], registered: Registered) -> Mapping[str, Any]:
+def options_of_call(step: Step[Any, Any], registered: Registered, options: Mapping[str, Any]) -> dict[str, Any]:
+    defaults = _defaults_of(step, registered)
+    if options.get("limit") and defaults.get("limit"):
+        _warn_of_replaced_limits(step, defaults, options)
+    return {**defaults, **options}
+
+
+def _defaults_of(step: Step[Any, Any], registered: Registered) -> Mapping[str, Any]:
     """Returns the options of the step, and those of the code that this worker has for its name."""
     code = _code_of(step, registered)
     if code._options is step._options:
@@ -34,14 +41,26 @@ def defaults_of(step: Step[Any, Any], registered: Registered) -> Mapping[str, An
     return options
 
 
+def _warn_of_replaced_limits(step: Step[Any, Any], defaults: Mapping[str, Any], options: Mapping[str, Any]) -> None:
+    """A call most likely means to add its limit. Only with none, or with another key, it means to replace one."""
+    called = {name.partition(":")[:2] for name in limits_of(options["limit"])}
+    for name in limits_of(defaults["limit"]):
+        if name.partition(":")[:2] not in called:
+            warn_once("a call of step %s replaces its limit %s; to keep it, name both in the call", step.name, name)
+
+
 def warn_of_role(
-    step: object, registered: Registered, role: Literal["undo", "probe"], queue: str | None = None
+    step: object, registered: Registered, role: Literal["undo", "probe"], of_call: Mapping[str, Any]
 ) -> None:
-    """An undo or a probe has no options of its own, and runs on the queue of the step that it belongs to."""
+    """An undo or a probe has no options of its own. It has the queue of its step, and an undo also the limits."""
     if not isinstance(step, Step):
         return
     for name, value in (_set_options(_code_of(step, registered)) | _set_options(step)).items():
-        if (name, value) != ("queue", queue):
+        if name == "limit" and role == "undo":
+            is_inherited = set(limits_of(value)) <= set(limits_of(of_call.get("limit") or ()))
+        else:
+            is_inherited = (name, value) == ("queue", of_call.get("queue"))
+        if not is_inherited:
             _warn(step, name, _ROLES[role])
 
 
@@ -50,6 +69,8 @@ def warn_of_attempt(step: Step[Any, Any], call: wire.HostCallStep) -> None:
     if "role" not in call and "lacks" not in call:
         return
     for name in _set_options(step):
+        if name == "limit" and call.get("role") == "undo" and name not in call.get("lacks", ()):
+            continue
         if "role" in call and name != "queue":
             _warn(step, name, _ROLES[call["role"]])
         elif name in call.get("lacks", ()):

@@ -33,7 +33,7 @@ class WorkerOptions(TypedDict, total=False):
         slots: How many steps of other workers' runs it executes at the same time. The default is the capacity, or 64
             without one.
         grace: How long running steps may take when the worker stops, 10 seconds by default.
-        limits: Limits by their names. The worker declares those that the cluster does not have yet.
+        limits: Limits by their names. Of the numbers that connected workers declare, the strictest apply.
         around_attempt: A function that gets each `Attempt` and returns a context manager, which is entered around the
             step, in its thread or task. Use it for a tracing span, a tenant context or a Sentry scope.
         blocked_after: A workflow function that blocks or computes for this long is quarantined, 10 seconds by default.

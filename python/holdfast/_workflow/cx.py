@@ -15,7 +15,7 @@ from uuid import UUID, uuid4
 
 from .._context import warn_once
 from .._definitions.entities import Handler, check_kind
-from .._definitions.step_options import Registered, defaults_of, warn_of_role
+from .._definitions.step_options import Registered, options_of_call, warn_of_role
 from .._definitions.steps import Step
 from .._definitions.workflows import Workflow
 from .._errors import Dropped, Fail, StepFailed
@@ -155,7 +155,7 @@ class Cx:
         """
         if not isinstance(step, Step):
             raise TypeError("cx.step needs a function with the decorator @step; for other functions use cx.run")
-        all_options = {**defaults_of(step, self._local_steps), **options}
+        all_options = options_of_call(step, self._local_steps, options)
         if all_options or undo or reconcile or key_name is not None:
             all_options |= {"undo": undo, "reconcile": reconcile, "key_name": key_name}
             check_options(self._function, "cx.step", all_options, StepOptions, "undo", "reconcile", "key_name")
@@ -220,8 +220,8 @@ class Cx:
         return fields | {"name": step.name, "input": input}
 
     def _step_fields(self, options: Mapping[str, Any]) -> Any:
-        warn_of_role(options.get("undo"), self._local_steps, "undo", options.get("queue"))
-        warn_of_role(options.get("reconcile"), self._local_steps, "probe", options.get("queue"))
+        warn_of_role(options.get("undo"), self._local_steps, "undo", options)
+        warn_of_role(options.get("reconcile"), self._local_steps, "probe", options)
         by_names = {name: value.name if isinstance(value, Step) else value for name, value in options.items()}
         return options_for_host(by_names)
 
@@ -285,7 +285,7 @@ class Cx:
             inputs.append(self._function.send_input(f"item [{position}] of step {step.name}", *packed))
         if inputs:
             check_helpers(self._function, options, self._local_steps, inputs[0])
-        request: wire.MapRequest = self._step_fields({**defaults_of(step, self._local_steps), **options})
+        request: wire.MapRequest = self._step_fields(options_of_call(step, self._local_steps, options))
         request |= {"name": step.name, "items": inputs}
         if "queue" in request or request.get("movable"):
             request["output"] = step._output.shape()
@@ -783,7 +783,7 @@ class Cx:
                 await cx.sleep(timedelta(days=2))
             ```
         """
-        warn_of_role(undo, self._local_steps, "undo")
+        warn_of_role(undo, self._local_steps, "undo", {})
         _, whole = undo._pack([None])
         converter = whole.fields.get("input", OWN_CLASS) if isinstance(whole, Record) else OWN_CLASS
         text = self._function.send_input(f"the input of undo {undo.name}", input, converter)
