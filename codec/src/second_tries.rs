@@ -28,6 +28,7 @@ message! {
         7 => input_digest,
         8 => input,
         9 => is_at_most_once,
+        10 => occurrence,
     }
     PassedMistake { _ => end }
     ItemKeys { 1 => first, 2 => end, 3 => state, 4 => source, 5 => call }

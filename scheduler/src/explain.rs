@@ -2,6 +2,7 @@
 
 mod for_log;
 mod for_reader;
+mod limits;
 mod losses;
 mod pause;
 mod requests;
@@ -11,14 +12,12 @@ mod sent;
 mod signals;
 mod starts;
 mod undoing;
+mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    commands::{
-        leases::{lost_lease::LOST_WORKERS, room::places_of},
-        limits::stopping_attempts,
-    },
+    commands::leases::{lost_lease::LOST_WORKERS, room::places_of},
     effect::Needs,
     entry::Work,
     ids::{LimitName, Name, OperationNo, Protocol, RunId, SerialKey, SessionId, Ticket, Version},
@@ -27,7 +26,6 @@ use crate::{
     rows::{Fault, ReadRows, TypedRows},
     time::{Millis, Timestamp, format_span},
     values::{
-        limit::Limit,
         run::{FinishedRun, Mode, OpenKind, OpenOperation, Run},
         run_order::QueuePlace,
         step::{AttemptState, Attempts, Phase, Step},
@@ -212,7 +210,7 @@ fn explain_open_run<R: ReadRows + ?Sized>(
         Mode::Scheduled { at } => starts::explain_scheduled(run, *at, now),
         Mode::Undoing { end } => match run.sent_requests().next() {
             Some((_, key)) => format!("undoing: {}", sent::explain(rows, queues, run, key, now)?),
-            None => undoing::explain_ending(rows, run, end, now)?,
+            None => undoing::explain_ending(rows, queues, run, end, now)?,
         },
         Mode::Live => match (&run.driver.lease, run.driver.ready_since) {
             (None, Some(since)) => explain_missing_driver(rows, run, since, now)?,
@@ -310,7 +308,10 @@ fn explain_missing_driver<R: ReadRows + ?Sized>(
     };
     let any_protocol = Needs::Workflow(name.clone(), version, Protocol::FIRST);
     Ok(if !is_served(rows, &any_protocol)? {
-        format!("no worker serves {name}@v{version} on queue {queue} (waiting for {waited})")
+        let advice = versions::advise_rollout(rows, run, version)?;
+        format!(
+            "no worker serves {name}@v{version} on queue {queue} (waiting for {waited}){advice}"
+        )
     } else if !is_served(rows, &run.driver_needs())? {
         format!(
             "waiting for {waited} for a worker of a newer release: the journal needs worker protocol {}, which no worker of {name}@v{version} supports",
@@ -403,7 +404,7 @@ fn explain_waiting<R: ReadRows + ?Sized>(
     }
     let is_undo_to = |open: &OpenOperation| matches!(open.kind, OpenKind::UndoTo(_));
     if run.open.values().any(is_undo_to) {
-        return undoing::explain_requested(rows, run, now);
+        return undoing::explain_requested(rows, queues, run, now);
     }
     if let Some((_, step)) = run.steps().next() {
         return explain_step(rows, queues, run, step, now);
@@ -497,24 +498,11 @@ fn explain_step<R: ReadRows + ?Sized>(
             let failed = format!("attempt {attempt} failed {waited} ago, retrying in {retry}");
             with_reason(format!("step {name}: {failed}"), error)
         }
-        AttemptState::WaitingForLimit { .. } => match closed_limit(rows, step, now)? {
-            Some((closed, limit)) => {
-                let place = run.queue_place(step, closed);
-                let position = place.and_then(|place| queues.queue_position(closed, place));
-                let waiting = limit.waiting;
-                let queue = position.map_or_else(
-                    || format!("{waiting} waiting"),
-                    |position| format!("place {position} of {waiting}"),
-                );
-                let reason = explain_limit(&limit, position, now) + &stopping_at(rows, closed)?;
-                format!("step {name} is waiting for limit {closed} for {waited}: {queue}, {reason}")
-            }
-            None => {
-                let limits: Vec<&str> = step.limits.iter().map(LimitName::as_str).collect();
-                let limits = limits.join(", ");
-                format!("step {name} is waiting for its turn at limit {limits} for {waited}")
-            }
-        },
+        AttemptState::WaitingForLimit { since, .. } => {
+            let place_at = |limit: &LimitName| run.queue_place(step, limit);
+            let wait = limits::explain_wait(rows, queues, &step.limits, place_at, *since, now)?;
+            format!("step {name} is {wait}")
+        }
         AttemptState::Scheduled { .. } => {
             let queue = step.queue.as_ref().unwrap_or(&run.queue);
             if let Some(awaited) = room::awaited(rows, &run.step_needs(step))? {
@@ -542,51 +530,6 @@ fn explain_step<R: ReadRows + ?Sized>(
         AttemptState::Sent(key) => sent::explain(rows, queues, run, *key, now)?,
         AttemptState::Held => with_reason(format!("step {name} is stuck"), error),
     })
-}
-
-/// The first of a step's limits that admits nothing now. `None` if all admit steps, but others are
-/// before this one.
-fn closed_limit<'s, R: ReadRows + ?Sized>(
-    rows: &R,
-    step: &'s Step,
-    now: Timestamp,
-) -> Result<Option<(&'s LimitName, Limit)>, Fault> {
-    for name in &step.limits {
-        let limit = rows.limit(name)?.filter(|limit| !limit.admits(now));
-        if let Some(limit) = limit {
-            return Ok(Some((name, limit)));
-        }
-    }
-    Ok(None)
-}
-
-/// Why a limit admits nothing, or how long the step at this position has to wait.
-fn explain_limit(limit: &Limit, position: Option<usize>, now: Timestamp) -> String {
-    let span_until = |at: Timestamp| format_span(at.since(now));
-    if let Some(until) = limit.closed_until.filter(|until| now < *until) {
-        return format!("closed for {} more", span_until(until));
-    }
-    let estimate = position.and_then(|position| limit.estimated_admission(position, now));
-    if let Some(at) = estimate {
-        return format!("about {}", span_until(at));
-    }
-    if let Some(at) = limit.next_admission(now) {
-        return format!("next admission in {}", span_until(at));
-    }
-    let concurrency = limit.enforced().and_then(|spec| spec.concurrency);
-    format!("{} of {} in use", limit.held, concurrency.unwrap_or(0))
-}
-
-/// Names an attempt that has a place at this limit although no run shows it. Empty if there is none.
-fn stopping_at<R: ReadRows + ?Sized>(rows: &R, limit: &LimitName) -> Result<String, Fault> {
-    let mut attempts = stopping_attempts::all(rows)?.into_iter();
-    let Some((_, attempt)) = attempts.find(|(_, attempt)| attempt.limits.contains(limit)) else {
-        return Ok(String::new());
-    };
-    let worker = describe_worker(rows, attempt.session)?;
-    Ok(format!(
-        "; a step on {worker} was told to stop and still has its place"
-    ))
 }
 
 fn evidence(run: &Run, now: Timestamp) -> Vec<String> {

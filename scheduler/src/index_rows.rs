@@ -203,6 +203,7 @@ fn count_limit_waiters<R: Rows>(
         (limit.waiting, limit.oldest) = (waiting, oldest);
         if waiting == 0 {
             limit.served.clear();
+            limit.has_served_undo_last = false;
         }
         context.store_limit(name, limit);
     }

@@ -15,7 +15,10 @@ use std::{
 
 use crate::{
     bounds,
-    commands::{leases::room, limits::stopping_attempts},
+    commands::{
+        leases::room,
+        limits::{declarations, stopping_attempts},
+    },
     entry::CallKind,
     ids::{
         FeatureLevel, Generation, LimitName, Name, OperationNo, RequestId, RunId, SerialKey,
@@ -183,6 +186,12 @@ fn check_run(run: &Run, violations: &mut Vec<String>) {
         .is_sorted_by(|one, next| one.operation < next.operation)
     {
         violations.push(format!("the undos of run {id} are out of order"));
+    }
+    let running = run.running_undo();
+    if running.is_some_and(|undo| undo.limits.is_some() && !undo.is_admitted()) {
+        violations.push(format!(
+            "an undo of run {id} runs without a place at its limits"
+        ));
     }
     check_maps(run, violations);
 }
@@ -540,6 +549,10 @@ fn check_limits<R: ReadRows + ?Sized>(
                 counted.entry(limit.clone()).or_default().0 += 1;
             }
         }
+        let undos = run.undos.iter().filter(|undo| undo.is_admitted());
+        for limit in undos.flat_map(|undo| undo.limit_names()) {
+            counted.entry(limit.clone()).or_default().0 += 1;
+        }
         for (limit, _, since) in run.limit_waits() {
             let (_, waiting, oldest) = counted.entry(limit.clone()).or_default();
             *waiting += 1;
@@ -556,7 +569,17 @@ fn check_limits<R: ReadRows + ?Sized>(
             counted.entry(limit).or_default().0 += 1;
         }
     }
+    let mut declarations = declarations::strictest(rows)?;
     for view in views::limits(rows)? {
+        let declared = declarations
+            .remove(&view.name)
+            .map(|declared| declared.spec);
+        if view.limit.declared_by.is_some() && declared.is_some() && declared != view.limit.spec {
+            let name = &view.name;
+            violations.push(format!(
+                "limit {name} lacks the numbers that workers declare: {declared:?}"
+            ));
+        }
         let expected = counted.remove(&view.name).unwrap_or_default();
         let found = (view.limit.held, view.waiting, view.oldest);
         if found != expected {

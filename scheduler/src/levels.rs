@@ -348,3 +348,9 @@ pub const OVERDUE_LEASES_KEPT: FeatureLevel = RELEASE_0_6_0;
 pub const OPEN_OPERATIONS_BY_KIND: FeatureLevel = RELEASE_0_6_0;
 /// The undo of a completed step learns that the step has used `once`.
 pub const MARK_OF_ONCE_KEPT: FeatureLevel = RELEASE_0_6_0;
+/// An undo passes the limits of its step, and can throttle them.
+pub const UNDOS_PASS_LIMITS: FeatureLevel = RELEASE_0_6_0;
+/// A limit that no person has set has the strictest numbers that connected workers declare.
+pub const LIMITS_FOLLOW_WORKERS: FeatureLevel = RELEASE_0_6_0;
+/// A worker that lacks the version which new runs take is told that they wait.
+pub const MISSING_ROLLOUT_WARNING: FeatureLevel = RELEASE_0_6_0;

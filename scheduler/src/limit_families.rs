@@ -8,7 +8,7 @@ use crate::{
     apply_context::ApplyContext,
     bounds,
     effect::Effect,
-    ids::LimitName,
+    ids::{LimitName, Name},
     levels,
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows, TypedRows},
     time::Timestamp,
@@ -51,6 +51,7 @@ pub fn declare<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     name: &LimitName,
     spec: Option<LimitSpec>,
+    declared_by: Option<Name>,
 ) -> Result<(), Fault> {
     let now = context.now;
     let is_family = name.is_family() && context.level >= levels::LIMIT_FAMILIES;
@@ -62,6 +63,7 @@ pub fn declare<R: Rows>(
     let limit = current(context, name, now)?;
     let mut limit = limit.unwrap_or_else(|| Limit::undeclared(now));
     limit.declare_as(scope, spec, now);
+    limit.declared_by = declared_by;
     context.store_limit(name.clone(), limit);
     if is_family {
         for (member, limit) in first_members(context, name)? {
@@ -80,11 +82,11 @@ pub fn declare_for_worker<R: Rows>(
 ) -> Result<(), Fault> {
     let known = context.limit(name)?;
     let Some(known) = known.filter(|limit| limit.own_spec().is_some()) else {
-        return declare(context, name, Some(spec));
+        return declare(context, name, Some(spec), None);
     };
     let is_outdated = known.scope == Scope::Single && name.is_family();
     if is_outdated && context.level >= levels::LIMIT_FAMILIES {
-        return declare(context, name, known.spec);
+        return declare(context, name, known.spec, None);
     }
     Ok(())
 }

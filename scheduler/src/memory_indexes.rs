@@ -9,7 +9,10 @@ mod limit_queue;
 mod limited_steps;
 mod ready;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::RangeBounds,
+};
 
 use crate::{
     effect::Effect,
@@ -169,18 +172,20 @@ impl MemoryIndexes {
         self.retried_letters -= old.map_or(0, retried_letters);
     }
 
-    /// The position of a step in the queue of a limit, from 1. `None` if it does not wait there, or
+    /// The position of a step or an undo in the queue of a limit, from 1. `None` if it does not wait there, or
     /// is too far back to be counted.
     pub fn queue_position(&self, limit: &LimitName, place: QueuePlace) -> Option<usize> {
-        let queue = self.limit_queues.get(limit)?.waiters();
-        queue.get(&place)?;
-        position_in(queue, place)
+        let queue = self.limit_queues.get(limit)?;
+        queue.waiters().get(&place)?;
+        let in_lane = position_in(queue.waiters(), QueuePlace::start_of(place.lane)..=place)?;
+        // The lanes take turns, and either may be next.
+        Some(in_lane + queue.len_of(place.lane.other()).min(in_lane))
     }
 
     /// The position of a run among those of its serial key, from 1. `None` if it is too far back to be
     /// counted.
     pub fn serial_position(&self, key: &SerialKey, ticket: Ticket) -> Option<usize> {
-        position_in(self.serial_queues.get(key)?, ticket)
+        position_in(self.serial_queues.get(key)?, ..=ticket)
     }
 
     /// The first run in the queue of a serial key, which is the only one that gets a worker.
@@ -296,13 +301,14 @@ impl MemoryIndexes {
                     .and_then(|run| place_in(run, limit));
                 if let Some(place) = old.and_then(|run| place_in(run, limit))
                     && after != Some(place)
-                    && let Some(queue) = self.limit_queues.get_mut(limit)
                 {
-                    queue.remove(place);
-                    if queue.waiters().is_empty() {
-                        self.limit_queues.remove(limit);
-                    }
+                    self.leave_limit_queue(limit, place);
                 }
+            }
+        }
+        if let Some((undo, place, _)) = old.and_then(Run::undo_at_limits) {
+            for limit in undo.limit_names() {
+                self.leave_limit_queue(limit, place);
             }
         }
         for (limit, place, waiter) in new.map(Run::limit_waiters).unwrap_or_default() {
@@ -310,6 +316,15 @@ impl MemoryIndexes {
                 .entry(limit)
                 .or_default()
                 .insert(place, waiter);
+        }
+    }
+
+    fn leave_limit_queue(&mut self, limit: &LimitName, place: QueuePlace) {
+        if let Some(queue) = self.limit_queues.get_mut(limit) {
+            queue.remove(place);
+            if queue.waiters().is_empty() {
+                self.limit_queues.remove(limit);
+            }
         }
     }
 
@@ -452,8 +467,11 @@ fn find_ready<'a>(sorted: &'a [(Work, ReadyWork)], work: &Work) -> Option<&'a Re
     Some(ready)
 }
 
-fn position_in<K: Ord, V>(queue: &BTreeMap<K, V>, place: K) -> Option<usize> {
-    let position = queue.range(..=place).take(POSITIONS_COUNTED_MAX).count();
+fn position_in<K: Ord, V>(
+    queue: &BTreeMap<K, V>,
+    up_to_place: impl RangeBounds<K>,
+) -> Option<usize> {
+    let position = queue.range(up_to_place).take(POSITIONS_COUNTED_MAX).count();
     (position < POSITIONS_COUNTED_MAX).then_some(position)
 }
 

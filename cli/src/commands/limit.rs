@@ -15,7 +15,7 @@ use crate::{
 /// Tells people who want to stop the steps of a limit what they can do.
 const NO_CONCURRENCY: &str = "--concurrency must be at least 1; to hold the steps back for a while, set a low rate, e.g. --rate 1/d, or pause their runs";
 
-const HEADER: [&str; 7] = [
+const HEADER: [&str; 8] = [
     "LIMIT",
     "RATE",
     "IN USE",
@@ -23,6 +23,7 @@ const HEADER: [&str; 7] = [
     "OLDEST",
     "STATUS",
     "PARTITION",
+    "SOURCE",
 ];
 
 #[derive(clap::Subcommand)]
@@ -51,7 +52,7 @@ pub enum Limit {
         #[arg(long)]
         whole_cluster: bool,
     },
-    /// Remove a limit, and open it if steps have closed it
+    /// Remove the setting of a limit, so that the code of workers decides, and open it if steps have closed it
     #[command(
         alias = "delete",
         after_help = "Examples:\n  holdfast limit rm netsuite\n  holdfast limit list"
@@ -126,6 +127,7 @@ fn request(name: &str, spec: wire::LimitSpec) -> wire::SetLimitRequest {
 }
 
 async fn set(client: &Client, name: &str, mut spec: wire::LimitSpec) -> Result<(), Failure> {
+    let was_of_workers = declared_by_workers(&states_of(client, name).await?).is_some();
     let reply = client.set_limit(request(name, spec)).await?;
     let partitions = u32::try_from(reply.positions.len()).unwrap_or(u32::MAX);
     let applies_to_each = partitions > 1 && !spec.whole_cluster;
@@ -139,6 +141,10 @@ async fn set(client: &Client, name: &str, mut spec: wire::LimitSpec) -> Result<(
     }
     let spec = describe(&spec);
     output::eprint(match previous {
+        Some((previous, _)) if was_of_workers => format!(
+            "Saved limit {name}: {spec} (was {previous}). It replaces the numbers in the code of workers. Revert with: holdfast limit rm {}",
+            shell_operand(name)
+        ),
         // Options that were not typed have lost their old values.
         Some((previous, command)) if previous != spec => {
             format!("Saved limit {name}: {spec} (was {previous}). Revert with: {command}")
@@ -159,21 +165,26 @@ async fn set(client: &Client, name: &str, mut spec: wire::LimitSpec) -> Result<(
     Ok(())
 }
 
-/// The time until which steps have closed a limit. They can also close one that is not declared.
-async fn closed_until(client: &Client, name: &str) -> Result<Option<u64>, ClientError> {
+/// The state of a limit in each partition that has it.
+async fn states_of(client: &Client, name: &str) -> Result<Vec<wire::LimitInfo>, ClientError> {
     let name = name.to_owned();
-    let limits = match client.get_limit(wire::GetLimitRequest { name }).await {
-        Ok(reply) => reply.limits,
-        Err(error @ ClientError::Unavailable(_)) => return Err(error),
+    match client.get_limit(wire::GetLimitRequest { name }).await {
+        Ok(reply) => Ok(reply.limits),
+        Err(error @ ClientError::Unavailable(_)) => Err(error),
         // There is no such limit, or the request that follows is refused for the same reason.
-        Err(_) => return Ok(None),
-    };
-    let times = limits.iter().map(|limit| limit.closed_until_unix_ms);
-    Ok(times.max().filter(|until| *until > 0))
+        Err(_) => Ok(Vec::new()),
+    }
+}
+
+fn declared_by_workers(states: &[wire::LimitInfo]) -> Option<&wire::LimitInfo> {
+    states.iter().find(|state| !state.declared_by.is_empty())
 }
 
 async fn remove(client: &Client, name: &str) -> Result<(), Failure> {
-    let closed_until = closed_until(client, name).await?;
+    let before = states_of(client, name).await?;
+    // Steps can also close a limit that is not declared.
+    let times = before.iter().map(|state| state.closed_until_unix_ms);
+    let closed_until = times.max().filter(|until| *until > 0);
     let no_limits = wire::LimitSpec::default();
     let reply = client.set_limit(request(name, no_limits)).await?;
     if let Some(until) = closed_until {
@@ -182,14 +193,31 @@ async fn remove(client: &Client, name: &str) -> Result<(), Failure> {
             "Opened limit {name}, which steps had closed until {until}"
         ));
     }
-    if let Some(previous) = reply.previous {
+    if let Some(previous) = reply
+        .previous
+        .filter(|_| declared_by_workers(&before).is_none())
+    {
         let (was, command) = (describe(&previous), command(name, &previous));
         output::eprint(format!(
             "Removed limit {name} (was {was}). Revert with: {command}"
         ));
-        return Ok(());
     }
-    if closed_until.is_some() {
+    // The change is done, so a failure of this call only costs a remark.
+    let after = states_of(client, name).await.unwrap_or_default();
+    if let Some(state) = declared_by_workers(&after) {
+        let (spec, worker) = (
+            describe(&state.spec.unwrap_or_default()),
+            &state.declared_by,
+        );
+        output::eprint(format!(
+            "Limit {name} has the numbers in the code of worker {worker}: {spec}"
+        ));
+    } else if declared_by_workers(&before).is_some() {
+        output::eprint(format!(
+            "Removed limit {name}, until a worker declares it again"
+        ));
+    }
+    if reply.previous.is_some() || closed_until.is_some() {
         return Ok(());
     }
     let why = if name.contains(':') {
@@ -283,7 +311,21 @@ fn cells(states: &[&wire::LimitInfo]) -> Vec<String> {
         oldest,
         status(limit),
         partitions.join(","),
+        source(limit),
     ]
+}
+
+/// Where the numbers of a limit come from.
+fn source(limit: &wire::LimitInfo) -> String {
+    if !limit.declared {
+        "not declared".to_owned()
+    } else if !limit.family.is_empty() {
+        format!("limit {}", limit.family)
+    } else if limit.declared_by.is_empty() {
+        "limit set".to_owned()
+    } else {
+        format!("worker {}", limit.declared_by)
+    }
 }
 
 fn status(limit: &wire::LimitInfo) -> String {

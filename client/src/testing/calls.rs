@@ -181,6 +181,7 @@ impl State {
             }
             "Streams/List" => encode(&self.list_streams(&decode(request)?)?),
             "Streams/CreateToken" => encode(&self.create_token(&decode(request)?)?),
+            "Limits/Get" => encode(&self.get_limit(&decode(request)?)?),
             "Workers/List" => encode(&self.list_workers()),
             "Waits/List" => encode(&self.questions(&decode(request)?)?),
             "Waits/Resolve" => encode(&self.resolve(&decode(request)?)?),
@@ -397,6 +398,19 @@ impl State {
         Ok(v1::ListAttemptsReply {
             position: Some(self.position()),
             attempts: history::attempts(&self.rows, &run, request.entry).expect(READABLE),
+        })
+    }
+
+    fn get_limit(&self, request: &v1::GetLimitRequest) -> Result<v1::ListLimitsReply, Status> {
+        let name = wire::limit_name("name", &request.name).map_err(bad_request)?;
+        let Some(limit) = views::limit(&self.rows, &name, self.now).expect(READABLE) else {
+            let why = format!("limit {name} is neither declared nor in use");
+            return Err(refused(codes::NOT_FOUND, why));
+        };
+        Ok(v1::ListLimitsReply {
+            positions: vec![self.position()],
+            limits: vec![describe::limit(GROUP, &limit, self.now)],
+            left_out: 0,
         })
     }
 

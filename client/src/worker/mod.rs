@@ -37,6 +37,7 @@ pub(crate) mod test_process;
 pub(crate) mod test_replay;
 mod thread_clock;
 mod unanswered;
+mod undeclared_limits;
 mod undecodable;
 
 use std::{pin::pin, rc::Rc, sync::Arc, time::Duration};
@@ -190,7 +191,8 @@ impl Worker {
         self
     }
 
-    /// Declares a limit, unless the cluster has one with this name. `holdfast limit set` changes it later.
+    /// Declares a limit. Of the numbers that connected workers declare, the strictest apply, unless a person has set others
+    /// with `holdfast limit set`.
     ///
     /// `stripe:*` declares a limit for each key, such as `stripe:acct_42`.
     pub fn limit(mut self, name: &str, spec: LimitSpec) -> Self {

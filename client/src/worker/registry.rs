@@ -15,7 +15,10 @@ use tokio::{
 };
 use uuid::Uuid;
 
-use super::{driver::WorkflowFuture, missing_steps::MissingSteps, signal_shapes::SignalShapes};
+use super::{
+    driver::WorkflowFuture, missing_steps::MissingSteps, signal_shapes::SignalShapes,
+    undeclared_limits::UndeclaredLimits,
+};
 use crate::{
     client::Client,
     cx::{Clock, StepBody, WorkflowState, builtin_steps},
@@ -77,6 +80,7 @@ pub(super) struct Registry {
     /// The partitions whose leaders have not accepted this worker yet. `None` until the worker knows the partitions.
     pub(super) unattached: watch::Sender<Option<BTreeSet<u32>>>,
     pub(super) missing_steps: MissingSteps,
+    pub(super) undeclared_limits: UndeclaredLimits,
     /// Notified when a workflow function has failed, or does not fit its journal.
     pub(super) function_failed: Notify,
     /// Set while the steps of a guest cannot run.
@@ -103,6 +107,7 @@ impl Registry {
             process: Uuid::new_v4().to_string(),
             client: None,
             missing_steps: MissingSteps::default(),
+            undeclared_limits: UndeclaredLimits::default(),
             function_failed: Notify::new(),
             is_stalled: Arc::default(),
             signal_shapes: SignalShapes::default(),
@@ -150,6 +155,7 @@ impl Registry {
             unattached: watch::Sender::new(None),
             process,
             missing_steps: MissingSteps::default(),
+            undeclared_limits: UndeclaredLimits::default(),
             function_failed: Notify::new(),
             is_stalled: Arc::default(),
             signal_shapes: SignalShapes::default(),

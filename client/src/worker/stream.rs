@@ -357,6 +357,9 @@ impl PartitionStream {
                 if let StreamMessage::Advance(advance) = &message {
                     notice::advance_sent(advance);
                     self.registry.missing_steps.check(&self.registry, advance);
+                    self.registry
+                        .undeclared_limits
+                        .check(&self.registry, advance);
                     if advance.diverged.is_some() || advance.panicked.is_some() {
                         self.registry.function_failed.notify_one();
                     }

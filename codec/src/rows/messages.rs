@@ -13,7 +13,7 @@ use holdfast_scheduler::{
         ended_runs::EndedRuns,
         failed_attempt::{AttemptKind, FailedAttempt},
         limit::{Limit, Scope, ServedTurn},
-        limit_waiter::Arrival,
+        limit_waiter::{Arrival, UndoLimits},
         map::Map,
         run::{
             Answer, BufferedSignal, CachedWorkflow, Call, CallNumbers, ChildrenFields,
@@ -282,7 +282,9 @@ message! {
         101 => is_request,
         190 => inherited_key,
         191 => is_unclear,
+        192 => limits,
     }
+    UndoLimits { 1 => names, 2 => admitted, 3 => called, 4 => missed_calls }
     Attempts {
         _ => state,
         6 => count,
@@ -374,6 +376,7 @@ message! {
         9 => leaving,
         10 => protocol,
         110 => capacity,
+        190 => limits,
     }
     Limit {
         1 => spec,
@@ -385,6 +388,8 @@ message! {
         7 => oldest,
         8 => scope,
         100 => served,
+        190 => has_served_undo_last,
+        191 => declared_by,
     }
     ServedTurn { 1 => priority, 2 => turn }
     Workflow { 1 => name, 2 => current, 23 => ramp, 24 => failures, 25 => rolled_back_from }

@@ -443,5 +443,6 @@ pub fn limit(partition: u32, view: &LimitView, now: Timestamp) -> v1::LimitInfo 
         next_admission_unix_ms: limit.next_admission(now).map_or(0, |at| at.0),
         family: optional_text(family.as_ref(), LimitName::to_string),
         for_each_key: limit.scope == Scope::Family,
+        declared_by: optional_text(limit.declared_by.as_ref(), ToString::to_string),
     }
 }

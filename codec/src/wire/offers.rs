@@ -586,6 +586,10 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
             saved: attempts.saved_value().cloned().unwrap_or_default(),
             step_asked: undo.step.to_string(),
             saved_by_step: undo.saved_by_step.clone().unwrap_or_default(),
+            options: Some(v1::OptionsOfCall {
+                limit: undo.limits.is_some(),
+                ..v1::OptionsOfCall::default()
+            }),
             generation: run.generation.0,
             traceparent: wire::traceparent(run.caller_span()),
             in_handler: run.entity.is_some(),

@@ -11,6 +11,7 @@ mod entities;
 mod failing_steps;
 mod history;
 mod limit_families;
+mod limit_sources;
 mod log_names;
 mod maps;
 mod outside;

@@ -76,6 +76,7 @@ pub fn session(leaving: bool) -> Session {
         since: AT,
         leaving,
         protocol: Protocol::FIRST,
+        limits: Vec::new(),
     }
 }
 
@@ -135,6 +136,8 @@ pub fn rows() -> Vec<(Key, Row)> {
         waiting: 4,
         oldest: Some(AT),
         served: Vec::new(),
+        has_served_undo_last: false,
+        declared_by: None,
     };
     rows.push((Key::Limit(limit("erp")), Row::Limit(declared)));
     rows.push((Key::Limit(limit("erp")), Row::Limit(Limit::undeclared(AT))));
@@ -233,6 +236,7 @@ pub fn rows() -> Vec<(Key, Row)> {
     rows.extend(super::triggers::rows());
     rows.extend(super::dead_letters::rows());
     rows.extend(super::second_tries::rows());
+    rows.extend(super::limit_sources::rows());
     rows
 }
 

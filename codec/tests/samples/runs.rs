@@ -253,6 +253,7 @@ pub(super) fn full_run() -> Run {
         is_request: false,
         inherited_key: None,
         is_unclear: false,
+        limits: None,
     };
     Run {
         open: opens(),

@@ -94,6 +94,7 @@ fn request_spec() -> Arc<RequestSpec> {
 
 fn signature(kind: SignatureKind) -> Signature {
     Signature {
+        occurrence: 0,
         kind,
         name: name("charge"),
         target: Some(other_run()),

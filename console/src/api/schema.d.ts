@@ -2636,6 +2636,8 @@ export interface components {
             concurrency: number | null;
             /** @description `false` if the limit exists only because a step was throttled. */
             declared: boolean;
+            /** @description Worker from whose code the numbers are. `null` if a person or a client has set them, or if they are those of `family`. */
+            declared_by: string | null;
             /** @description The three numbers in words, such as `10/s, burst 20, 5 at a time`. */
             description: string;
             /** @description Limit from which this one has its setting, such as `stripe:*` for `stripe:acct_42`. `null` if it has one of its own. */

@@ -38,7 +38,7 @@ use holdfast_raft::{GroupId, Position, ProposeError};
 use holdfast_scheduler::{
     bounds::NAME_BYTES_MAX,
     entry::{Advance, ClientCommand, SetShare},
-    ids::{Fence, Protocol, SessionId},
+    ids::{FeatureLevel, Fence, Protocol, SessionId},
     large_payload, levels,
     reply::{Rejected, Reply},
 };
@@ -133,6 +133,8 @@ impl WorkApi {
         let protocol = agree_on_protocol(&hello, level);
         let mut held = held_leases(&hello).map_err(status::bad_request)?;
         held.speaks_newer = protocol < agree_on_protocol(&hello, levels::NEWEST);
+        held.has_unstored_limits =
+            !hello.limits.is_empty() && level < levels::LIMITS_FOLLOW_WORKERS;
         held.limited_to = caller.workflow_limits();
         let (stream, queue) = Stream::open(held);
         let parts = hello.accepts_parts.then(PartSender::default);
@@ -140,6 +142,7 @@ impl WorkApi {
         let reader = StreamReader {
             api: Arc::clone(&self.0),
             partition: Arc::clone(&partition),
+            level,
             protocol,
             caller,
             stream,
@@ -204,6 +207,8 @@ struct StreamReader {
     api: Arc<Api>,
     partition: Arc<Partition>,
     stream: Stream,
+    /// The feature level when the stream was opened.
+    level: FeatureLevel,
     /// `None` if the node and the worker have no protocol in common.
     protocol: Option<Protocol>,
     /// The worker with its API key.
@@ -235,7 +240,7 @@ impl StreamReader {
             streams, leader, ..
         } = &*self.partition;
         streams.insert(session, self.stream.clone());
-        self.end_if_outdated(&hello).await;
+        self.end_if_outdated().await;
         if leader.send(ToLeader::Opened(session)).await.is_ok() {
             self.serve(session, inbound).await;
         }
@@ -245,14 +250,14 @@ impl StreamReader {
         self.stream.send(Outgoing::End(None));
     }
 
-    /// Ends the stream if the feature level has risen since its protocol was chosen, so that the worker attaches again.
+    /// Ends the stream if the feature level has risen since it was opened, so that the worker attaches again.
     /// The leader ends all outdated streams when it raises the level, but did not know this one yet.
-    async fn end_if_outdated(&self, hello: &v1::Hello) {
-        if !self.stream.worker().speaks_newer {
+    async fn end_if_outdated(&self) {
+        if !self.stream.worker().awaits_level() {
             return;
         }
         let level = self.api.level(&self.partition).await;
-        if level.is_ok_and(|level| self.protocol < agree_on_protocol(hello, level)) {
+        if level.is_ok_and(|level| level > self.level) {
             self.stream.end(self.partition.moved_message());
         }
     }

@@ -271,6 +271,7 @@ mod tests {
             key: None,
             inherited_key: None,
             is_unclear: false,
+            limits: None,
         });
         run.pause_by_system("undo stuck".to_owned());
         run

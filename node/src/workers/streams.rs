@@ -78,6 +78,8 @@ pub struct AttachedWorker {
     pub workflows: BTreeSet<String>,
     /// Whether the worker supports a newer protocol than the cluster could agree on.
     pub speaks_newer: bool,
+    /// Whether it declares limits that its session cannot store at the feature level of the cluster.
+    pub has_unstored_limits: bool,
     /// The workflows to which its API key is limited. `None` if it permits all.
     pub limited_to: Option<BTreeSet<Name>>,
     /// Whether the worker has no stream, and asks for steps with single calls. Each call names the steps that it has.
@@ -86,6 +88,12 @@ pub struct AttachedWorker {
     pub forwarded_by: Option<u64>,
     pub leases: HeldLeases,
     pub outputs: StepOutputs,
+}
+
+impl AttachedWorker {
+    pub fn awaits_level(&self) -> bool {
+        self.speaks_newer || self.has_unstored_limits
+    }
 }
 
 /// The sending side of an open stream. It is copied for each command of the worker.
@@ -254,9 +262,9 @@ impl Streams {
         }
     }
 
-    /// Ends the streams of workers that could use a newer protocol after they attach again.
+    /// Ends the streams of workers that get more from a higher feature level once they attach again.
     pub fn end_outdated(&self, last: &v1::to_worker::Message) {
-        self.end_matching(last, |worker| worker.speaks_newer);
+        self.end_matching(last, AttachedWorker::awaits_level);
     }
 
     /// Ends all streams whose workers attach again, and then get what they lack. A worker without a stream gets it at

@@ -280,6 +280,34 @@ async fn a_worker_that_attaches_while_the_level_rises_is_told_to_attach_again() 
     node.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn an_old_worker_with_limits_attaches_again_after_an_upgrade_so_that_the_cluster_knows_them()
+{
+    let folder = tempfile::tempdir().unwrap();
+    let (node, channel, _) = start_with_held_level(folder.path()).await;
+    let mut hello = crate::harness::hello(1);
+    hello.protocol_max = 1;
+    hello.limits = vec![v1::NamedLimit {
+        name: "crm".into(),
+        spec: Some(v1::LimitSpec {
+            concurrency: 2,
+            ..Default::default()
+        }),
+    }];
+    let attached = crate::harness::Worker::attach(channel.clone(), hello).await;
+    let mut worker = attached.unwrap();
+    let release = v1::SetSettingRequest {
+        name: "upgrade.hold".into(),
+        value: "false".into(),
+        request_id: "release".into(),
+    };
+    ClusterClient::new(channel).set(release).await.unwrap();
+    let last = worker.next().await;
+    let is_moved = matches!(last, Some(v1::to_worker::Message::Moved(_)));
+    assert!(is_moved, "{last:?}");
+    node.stop().await;
+}
+
 /// Checks that a start takes permissions from other users that an older release gave them. For that, the node has to
 /// recognize all files in the folder as its own.
 async fn assert_restricted_at_a_start(data: &Path) {

@@ -45,6 +45,8 @@ pub struct Limit {
     family: Option<String>,
     /// Whether each key has a limit with this setting, such as `stripe:acct_42` that of `stripe:*`.
     for_each_key: bool,
+    /// Worker from whose code the numbers are. `null` if a person or a client has set them, or if they are those of `family`.
+    declared_by: Option<String>,
 }
 
 impl From<v1::LimitInfo> for Limit {
@@ -70,6 +72,7 @@ impl From<v1::LimitInfo> for Limit {
             next_admission: format::optional_time(limit.next_admission_unix_ms),
             family: Some(limit.family).filter(|family| !family.is_empty()),
             for_each_key: limit.for_each_key,
+            declared_by: Some(limit.declared_by).filter(|worker| !worker.is_empty()),
         }
     }
 }

@@ -1,8 +1,7 @@
 //! Explains which undo a run waits for, because it ends or because its function has requested it.
 
-use super::{describe_children, format_span, room, with_reason};
+use super::{Queues, describe_children, format_span, limits, room, with_reason};
 use crate::{
-    effect::Needs,
     reply::End,
     rows::{Fault, ReadRows},
     time::Timestamp,
@@ -12,6 +11,7 @@ use crate::{
 /// For a run that undoes its steps before it ends.
 pub(super) fn explain_ending<R: ReadRows + ?Sized>(
     rows: &R,
+    queues: &dyn Queues,
     run: &Run,
     end: &End,
     now: Timestamp,
@@ -41,7 +41,14 @@ pub(super) fn explain_ending<R: ReadRows + ?Sized>(
         return Ok(format!("ending after {after}: waiting for {children}"));
     }
     match run.next_undo() {
-        Some(next) => explain_undo(rows, next, &format!("undoing after {after}"), now),
+        Some(next) => explain_undo(
+            rows,
+            queues,
+            run,
+            next,
+            &format!("undoing after {after}"),
+            now,
+        ),
         None => Ok(format!("ending after {after}")),
     }
 }
@@ -49,12 +56,13 @@ pub(super) fn explain_ending<R: ReadRows + ?Sized>(
 /// For a run that goes on after the undos that its function has requested.
 pub(super) fn explain_requested<R: ReadRows + ?Sized>(
     rows: &R,
+    queues: &dyn Queues,
     run: &Run,
     now: Timestamp,
 ) -> Result<String, Fault> {
     let undoing = "undoing steps as its function requested";
     if let Some(next) = run.next_undo() {
-        return explain_undo(rows, next, undoing, now);
+        return explain_undo(rows, queues, run, next, undoing, now);
     }
     // Undos begin after the steps and child runs that are not needed any more have ended.
     let running = run.steps().find(|(_, step)| step.withdrawn);
@@ -67,6 +75,8 @@ pub(super) fn explain_requested<R: ReadRows + ?Sized>(
 
 fn explain_undo<R: ReadRows + ?Sized>(
     rows: &R,
+    queues: &dyn Queues,
+    run: &Run,
     next: &PendingUndo,
     undoing: &str,
     now: Timestamp,
@@ -87,11 +97,22 @@ fn explain_undo<R: ReadRows + ?Sized>(
             return Ok(format!("{undoing}: {undo} is running"));
         }
     }
-    let needs = Needs::Step {
-        queue: queue.clone(),
-        step: undo.clone(),
-    };
-    Ok(if let Some(awaited) = room::awaited(rows, &needs)? {
+    let awaited = room::awaited(rows, &next.needs())?;
+    if let Some((_, place, since)) = run.undo_at_limits()
+        && awaited.is_some()
+        && !next.is_called()
+    {
+        let wait = limits::explain_wait(
+            rows,
+            queues,
+            next.limit_names(),
+            |_| Some(place),
+            since,
+            now,
+        )?;
+        return Ok(format!("{undoing}: {undo} is {wait}"));
+    }
+    Ok(if let Some(awaited) = awaited {
         format!("{undoing}: {undo} is waiting for {awaited} on queue {queue}")
     } else {
         format!("{undoing}: no worker serves {undo} on queue {queue}")

@@ -59,6 +59,7 @@ fn session() -> Session {
         since: Timestamp(0),
         leaving: false,
         protocol: Protocol::FIRST,
+        limits: Vec::new(),
         capacity: None,
     }
 }

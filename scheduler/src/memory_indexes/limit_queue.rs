@@ -1,4 +1,4 @@
-//! `LimitQueue`: the steps that wait for one limit, in their order, and by pool, tenant and age.
+//! `LimitQueue`: the steps and undos that wait for one limit, in their order, and by pool, tenant and age.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,7 +11,7 @@ use crate::{
     time::Timestamp,
     values::{
         limit_waiter::{LimitWaiter, WorkerPool},
-        run_order::{QueuePlace, RunOrder},
+        run_order::{Lane, QueuePlace, RunOrder},
     },
 };
 
@@ -19,13 +19,14 @@ use crate::{
 pub struct LimitQueue {
     waiters: BTreeMap<QueuePlace, LimitWaiter>,
     by_pool: BTreeMap<Arc<WorkerPool>, PoolQueue>,
-    /// The turn of each waiter.
+    /// The turn of each step.
     by_tenant: BTreeMap<(Option<Tenant>, Priority, Ticket), u64>,
     tenant_counts: BTreeMap<(Option<Tenant>, Priority), usize>,
     by_age: BTreeMap<Ticket, Timestamp>,
     /// How many of the waiters also wait for each other limit.
     shared: BTreeMap<LimitName, usize>,
     calls: usize,
+    undos: usize,
 }
 
 /// The waiters of one pool. Those with the same other limits form a group.
@@ -84,6 +85,17 @@ impl LimitQueue {
 
     pub fn has_calls(&self) -> bool {
         self.calls > 0
+    }
+
+    pub fn has_undos(&self) -> bool {
+        self.undos > 0
+    }
+
+    pub fn len_of(&self, lane: Lane) -> usize {
+        match lane {
+            Lane::Undos => self.undos,
+            Lane::Steps => self.waiters.len() - self.undos,
+        }
     }
 
     pub fn has_tenants(&self) -> bool {
@@ -149,10 +161,14 @@ impl LimitQueue {
             *pool = Arc::clone(places.key()); // all waiters share one copy
             places.or_default().insert(place, &waiter.other_limits);
         }
-        let tenant = (waiter.tenant.clone(), place.priority.0);
-        *self.tenant_counts.entry(tenant).or_default() += 1;
-        let key = (waiter.tenant.clone(), place.priority.0, place.ticket);
-        self.by_tenant.insert(key, place.turn);
+        if place.lane == Lane::Undos {
+            self.undos += 1;
+        } else {
+            let tenant = (waiter.tenant.clone(), place.priority.0);
+            *self.tenant_counts.entry(tenant).or_default() += 1;
+            let key = (waiter.tenant.clone(), place.priority.0, place.ticket);
+            self.by_tenant.insert(key, place.turn);
+        }
         self.by_age.insert(place.ticket, waiter.since);
         for limit in &waiter.other_limits {
             *self.shared.entry(limit.clone()).or_default() += 1;
@@ -173,10 +189,14 @@ impl LimitQueue {
                 self.by_pool.remove(pool);
             }
         }
-        let tenant = (waiter.tenant.clone(), place.priority.0);
-        count_down(&mut self.tenant_counts, &tenant);
-        let key = (waiter.tenant, place.priority.0, place.ticket);
-        self.by_tenant.remove(&key);
+        if place.lane == Lane::Undos {
+            self.undos -= 1;
+        } else {
+            let tenant = (waiter.tenant.clone(), place.priority.0);
+            count_down(&mut self.tenant_counts, &tenant);
+            let key = (waiter.tenant, place.priority.0, place.ticket);
+            self.by_tenant.remove(&key);
+        }
         self.by_age.remove(&place.ticket);
         for limit in &waiter.other_limits {
             count_down(&mut self.shared, limit);

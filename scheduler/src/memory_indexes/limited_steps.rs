@@ -1,4 +1,4 @@
-//! `LimitedSteps`: how many steps wait at limits, by the workers that they need.
+//! `LimitedSteps`: how many steps and undos wait at limits, by the workers that they need.
 //!
 //! A limit admits no step that has no worker. So these steps never become ready work after an autoscaler has removed the
 //! last one, and it has to learn of them in another way.
@@ -29,7 +29,9 @@ impl LimitedSteps {
 }
 
 fn needs_of(run: &Run) -> impl Iterator<Item = Needs> {
+    let undo = run.undo_at_limits().filter(|(undo, ..)| !undo.is_called());
     run.steps_at_limits()
         .filter(|(_, step, _)| !step.is_called()) // those are ready work
         .map(|(_, step, _)| run.worker_needs(step))
+        .chain(undo.map(|(undo, ..)| undo.needs()))
 }

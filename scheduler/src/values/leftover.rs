@@ -8,8 +8,8 @@ use crate::{
     ids::{Digest, Name, PayloadId, RequestId, RunId},
     reply::Outcome,
     values::{
-        child_id, ended_operations::EffectState, named_key::KeyName, outgoing::RequestTry,
-        run::KeySource,
+        child_id, ended_operations::EffectState, input_fields, named_key::KeyName,
+        outgoing::RequestTry, run::KeySource,
     },
 };
 
@@ -37,7 +37,7 @@ pub enum SecondTry {
 }
 
 impl SecondTry {
-    /// Whether a person decides about an operation that has the name of a leftover, but not its input.
+    /// Whether a person decides about any operation that has the name of a leftover, but not its input.
     pub fn asks(self) -> bool {
         matches!(self, Self::Retry | Self::Resume)
     }
@@ -72,7 +72,9 @@ pub struct Signature {
     /// The receiver of a request, or the ID that the function has chosen for a child.
     pub target: Option<RunId>,
     pub key_name: Option<String>,
-    /// Set for an inline step whose input does not tell it apart: how often the function has used its name before.
+    /// How often the function has used its name before.
+    pub occurrence: u32,
+    /// The same, but only for an inline step whose input does not tell it apart.
     pub position: Option<u32>,
     pub is_at_most_once: bool,
     /// That of the operation. A codec masks it by the position, so it is equal only at the same one.
@@ -160,7 +162,8 @@ impl Signature {
             | OperationKind::Complete(_)
             | OperationKind::Fail { .. } => return None,
         };
-        Some(call)
+        let occurrence = operation.key.occurrence;
+        Some(Self { occurrence, ..call })
     }
 
     pub fn new(kind: SignatureKind, name: Name, digest: Digest, input: &Bytes) -> Self {
@@ -171,6 +174,7 @@ impl Signature {
             name,
             target: None,
             key_name: None,
+            occurrence: 0,
             position: None,
             is_at_most_once: false,
             digest,
@@ -239,6 +243,20 @@ impl Signature {
     pub fn may_repeat(&self, earlier: &Self) -> bool {
         let are_both_named = self.key_name.is_some() && earlier.key_name.is_some();
         self.is_child() == earlier.is_child() && !are_both_named
+    }
+
+    /// Whether this call could be the earlier one after a harmless change of the type of its input.
+    fn may_differ_by_type(&self, earlier: &Self) -> bool {
+        let is_readable = |call: &Self| call.input.first().is_some_and(|first| *first != ENCODED);
+        if self.kind != earlier.kind || self.target != earlier.target || self.has_input_of(earlier)
+        {
+            return false;
+        }
+        if is_readable(self) && is_readable(earlier) {
+            input_fields::may_differ_by_type(&earlier.input, &self.input)
+        } else {
+            self.occurrence == earlier.occurrence
+        }
     }
 
     pub fn is_child(&self) -> bool {
@@ -338,7 +356,13 @@ impl Leftover {
             }
             Inheritance::Nothing => false,
         };
-        self.second_try.asks() && may_be_repeated
+        may_be_repeated
+            && match self.second_try {
+                SecondTry::Retry | SecondTry::Resume => true,
+                // A fix may correct an input, which then gets a new key.
+                SecondTry::Restart | SecondTry::BelowRestart => call.may_differ_by_type(&self.call),
+                SecondTry::Afresh => false,
+            }
     }
 
     /// Whether a person may say that a call with another input repeats it.

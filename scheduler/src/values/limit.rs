@@ -6,8 +6,9 @@
 //! tokens.
 
 use crate::{
-    ids::Priority,
+    ids::{Name, Priority},
     time::{Millis, Timestamp},
+    values::run_order::Lane,
 };
 
 /// Tokens are counted in thousandths, so that slow rates lose nothing to rounding.
@@ -70,6 +71,32 @@ impl LimitSpec {
         self.rate.is_some() || self.concurrency.is_some()
     }
 
+    /// Whether both admit the same, although their numbers may be written differently.
+    pub fn is_like(&self, other: &Self) -> bool {
+        let numbers = |spec: &Self| {
+            let burst = spec.rate.map(|_| spec.burst.max(1));
+            (spec.reduced_rate(), burst, spec.concurrency, spec.share)
+        };
+        numbers(self) == numbers(other)
+    }
+
+    /// The lower of each number, which exceeds neither of the two limits.
+    #[must_use]
+    pub fn strictest(self, other: Self) -> Self {
+        if self.share != other.share {
+            return self.enforced().strictest(other.enforced());
+        }
+        let rated = [self, other].into_iter().filter(|spec| spec.rate.is_some());
+        let times = |count: u32, per: Millis| u128::from(count) * u128::from(per.0);
+        let rates = rated.clone().filter_map(|spec| spec.rate);
+        Self {
+            rate: rates.min_by(|one, next| times(one.0, next.1).cmp(&times(next.0, one.1))),
+            burst: rated.map(|spec| spec.burst).min().unwrap_or(self.burst),
+            concurrency: self.concurrency.into_iter().chain(other.concurrency).min(),
+            share: self.share,
+        }
+    }
+
     /// The rate with the smallest numbers: `600/m` is the same as `10/s`. Zeros stand for no rate.
     pub fn reduced_rate(&self) -> (u64, u64) {
         let (count, per) = self.rate.unwrap_or_default();
@@ -114,6 +141,11 @@ pub struct Limit {
     pub oldest: Option<Timestamp>,
     /// How far the queue has got at each priority. Empty while no step waits.
     pub served: Vec<ServedTurn>,
+    /// Whether the last admission was that of an undo. False while nothing waits.
+    pub has_served_undo_last: bool,
+    /// The worker from whose code `spec` is. `None` if a person or a client has set it, or a worker below level
+    /// `LIMITS_FOLLOW_WORKERS`.
+    pub declared_by: Option<Name>,
 }
 
 /// The highest turn that a limit has admitted at one priority (`commands::limits::limit_turns`).
@@ -142,12 +174,23 @@ impl Limit {
             waiting: 0,
             oldest: None,
             served: Vec::new(),
+            has_served_undo_last: false,
+            declared_by: None,
         }
     }
 
     /// What the limit admits in this partition. `None` if it is not declared.
     pub fn enforced(&self) -> Option<LimitSpec> {
         self.spec.map(LimitSpec::enforced)
+    }
+
+    /// The lane that gets the next admission, if both have a waiter.
+    pub fn next_lane(&self) -> Lane {
+        if self.has_served_undo_last {
+            Lane::Steps
+        } else {
+            Lane::Undos
+        }
     }
 
     /// The declaration for this name, and not that of its family.

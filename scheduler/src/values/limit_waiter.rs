@@ -1,4 +1,4 @@
-//! What a step has while it is in the queues of its limits.
+//! What a step or an undo has while it is in the queues of its limits.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use crate::{
     entry::Work,
     ids::{LimitName, Name, SessionId, Tenant, Ticket},
     time::Timestamp,
-    values::run::Session,
+    values::{run::Session, run_order::Lane},
 };
 
 /// When a step has joined the queues of its limits.
@@ -17,7 +17,16 @@ pub struct Arrival {
     pub ticket: Ticket,
 }
 
-/// A step in the queue of a limit, with what it needs besides a place at this limit.
+/// The limits that an undo has inherited. The other fields are those of `Step`.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct UndoLimits {
+    pub names: Vec<LimitName>,
+    pub admitted: bool,
+    pub called: Option<Arrival>,
+    pub missed_calls: u32,
+}
+
+/// A step or an undo in the queue of a limit, with what it needs besides a place at this limit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LimitWaiter {
     pub work: Work,
@@ -41,11 +50,17 @@ pub struct WorkerPool {
     pub workflow: Name,
     pub exclusive: bool,
     pub refused_by: Vec<SessionId>,
+    pub lane: Lane,
 }
 
 impl WorkerPool {
     pub fn has_worker(&self, sessions: &[Arc<Session>]) -> bool {
         sessions.iter().any(|session| session.can_take(&self.needs))
+    }
+
+    pub fn has_capacities(&self, sessions: &[Arc<Session>]) -> bool {
+        let mut with_capacity = sessions.iter().filter(|session| session.capacity.is_some());
+        with_capacity.any(|session| self.contains(session))
     }
 
     pub fn contains(&self, session: &Session) -> bool {

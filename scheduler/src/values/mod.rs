@@ -13,6 +13,7 @@ pub mod ended_operations;
 pub mod ended_runs;
 pub mod entity;
 pub mod failed_attempt;
+pub mod input_fields;
 pub mod kept_journal;
 pub mod leftover;
 pub mod limit;

@@ -37,9 +37,27 @@ pub struct SerialPlace {
     pub is_first: bool,
 }
 
-/// The place of a step in the queue of a limit.
+/// The two parts of the queue of a limit. They take turns, so that neither waits behind a backlog of the other.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Lane {
+    Undos,
+    Steps,
+}
+
+impl Lane {
+    #[must_use]
+    pub fn other(self) -> Self {
+        match self {
+            Self::Undos => Self::Steps,
+            Self::Steps => Self::Undos,
+        }
+    }
+}
+
+/// The place of a step or an undo in the queue of a limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct QueuePlace {
+    pub lane: Lane,
     pub priority: Reverse<Priority>,
     /// See `commands::limits::limit_turns`.
     pub turn: u64,
@@ -49,9 +67,26 @@ pub struct QueuePlace {
 impl QueuePlace {
     pub fn new(priority: Priority, turn: u64, ticket: Ticket) -> Self {
         Self {
+            lane: Lane::Steps,
             priority: Reverse(priority),
             turn,
             ticket,
+        }
+    }
+
+    /// Undos have no turns, so within a priority they pass in the order of their arrival.
+    pub fn of_undo(priority: Priority, ticket: Ticket) -> Self {
+        Self {
+            lane: Lane::Undos,
+            ..Self::new(priority, 0, ticket)
+        }
+    }
+
+    /// No place of this lane comes before it.
+    pub fn start_of(lane: Lane) -> Self {
+        Self {
+            lane,
+            ..Self::new(Priority(i32::MAX), 0, (0, 0))
         }
     }
 }

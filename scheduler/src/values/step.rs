@@ -9,12 +9,18 @@ use bytes::Bytes;
 
 use crate::{
     bounds,
+    effect::Needs,
     entry::{AttemptOutcome, StepSpec},
     ids::{FeatureLevel, Fence, LimitName, Name, OperationNo, Seq, SessionId, Ticket},
     levels,
     time::{Millis, Timestamp},
     values::retry_policy::{DelayInputs, RetryDecision, RetryPolicy},
-    values::{limit_waiter::Arrival, named_key::NamedKey, outgoing::OutgoingKey, run::KeySource},
+    values::{
+        limit_waiter::{Arrival, UndoLimits},
+        named_key::NamedKey,
+        outgoing::OutgoingKey,
+        run::KeySource,
+    },
 };
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -123,6 +129,18 @@ impl Attempts {
             | AttemptState::Backoff { .. }
             | AttemptState::Sent(_)
             | AttemptState::Held => None,
+        }
+    }
+
+    /// When the next attempt has joined the queues of its limits, if it is still in them.
+    fn arrival(&self, called: Option<Arrival>) -> Option<Arrival> {
+        match self.state {
+            AttemptState::WaitingForLimit { since, ticket } => Some(Arrival { since, ticket }),
+            AttemptState::Scheduled { .. } => called,
+            AttemptState::Leased(_)
+            | AttemptState::Backoff { .. }
+            | AttemptState::Held
+            | AttemptState::Sent(_) => None,
         }
     }
 
@@ -406,14 +424,7 @@ impl Step {
 
     /// `None` if the step is not in the queues of its limits.
     pub fn arrival(&self) -> Option<Arrival> {
-        match self.attempts.state {
-            AttemptState::WaitingForLimit { since, ticket } => Some(Arrival { since, ticket }),
-            AttemptState::Scheduled { .. } => self.called,
-            AttemptState::Leased(_)
-            | AttemptState::Backoff { .. }
-            | AttemptState::Held
-            | AttemptState::Sent(_) => None,
-        }
+        self.attempts.arrival(self.called)
     }
 
     pub fn is_called(&self) -> bool {
@@ -511,6 +522,44 @@ pub struct PendingUndo {
     pub is_unclear: bool,
     /// Whether the step and its undo are requests to another run.
     pub is_request: bool,
+    /// `None` if its step has no limits, or has begun below level `UNDOS_PASS_LIMITS`.
+    pub limits: Option<Box<UndoLimits>>,
+}
+
+impl PendingUndo {
+    pub fn limit_names(&self) -> &[LimitName] {
+        self.limits.as_ref().map_or(&[], |limits| &limits.names)
+    }
+
+    /// Whether it holds a place at its limits.
+    pub fn is_admitted(&self) -> bool {
+        self.limits.as_ref().is_some_and(|limits| limits.admitted)
+    }
+
+    pub fn is_called(&self) -> bool {
+        self.limits
+            .as_ref()
+            .is_some_and(|limits| limits.called.is_some())
+    }
+
+    /// Whether its limits, if it has any, let it wait for a worker.
+    pub fn has_had_turn(&self) -> bool {
+        self.limits.is_none() || self.is_admitted() || self.is_called()
+    }
+
+    /// `None` if the undo is not in the queues of its limits.
+    pub fn arrival(&self) -> Option<Arrival> {
+        let called = self.limits.as_ref()?.called;
+        self.attempts.as_ref()?.arrival(called)
+    }
+
+    /// Which sessions can execute it.
+    pub fn needs(&self) -> Needs {
+        Needs::Step {
+            queue: self.queue.clone(),
+            step: self.undo.clone(),
+        }
+    }
 }
 
 /// The delay after an attempt that has found its condition not met yet. `None` for other outcomes.

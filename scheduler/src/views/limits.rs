@@ -11,7 +11,10 @@ use crate::{
     limit_families,
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, StatusClass, TypedRows},
     time::Timestamp,
-    values::limit::{Limit, Scope},
+    values::{
+        limit::{Limit, Scope},
+        step::PendingUndo,
+    },
 };
 
 /// A list has at most this many keys of one family. All of them might not fit into a message.
@@ -75,7 +78,7 @@ pub fn limit<R: ReadRows + ?Sized>(
     Ok(limit.map(|limit| LimitView::new(name.clone(), limit)))
 }
 
-/// The limits that the open steps of a reader's runs have to pass, as far as these are among the newest runs.
+/// The limits that the open steps and undos of a reader's runs have to pass, as far as these are among the newest runs.
 pub fn limits_of_open_steps<R: ReadRows + ?Sized>(
     rows: &R,
     reader: &Reader,
@@ -87,6 +90,8 @@ pub fn limits_of_open_steps<R: ReadRows + ?Sized>(
                 run.steps()
                     .flat_map(|(_, step)| step.limits.iter().cloned()),
             );
+            let of_undo = run.next_undo().map(PendingUndo::limit_names);
+            limits.extend(of_undo.unwrap_or_default().iter().cloned());
         }
     }
     Ok(limits)

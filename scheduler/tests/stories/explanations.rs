@@ -585,3 +585,15 @@ fn explain_says_which_undo_a_cancelled_run_is_waiting_for() {
     );
     assert_eq!(explanation.evidence, ["undo refund of charge: running"]);
 }
+
+#[test]
+fn a_run_whose_workers_have_only_a_newer_version_names_the_commands_that_let_it_continue() {
+    let mut story = Story::new();
+    let old = story.worker("old");
+    story.send(ClientCommand::Detach(old));
+    story.worker_for("new", &[("order", 2)]);
+    let id = story.start("order-1");
+    let advice = "; workers have v2, which is not rolled out: `holdfast deploy set order@v2` gives it the new runs, and `holdfast deploy move order-1 order@v2` moves this run";
+    let explained = story.explain(&id);
+    assert!(explained.ends_with(advice), "{explained}");
+}

@@ -90,7 +90,10 @@ fn a_worker_is_warned_if_new_runs_do_not_take_its_version() {
     assert_eq!(warnings("w1", "q", 2), "");
     assert_eq!(warnings("w2", "q", 2), "");
     assert_eq!(warnings("w3", "q", 1), "");
-    assert!(warnings("w4", "q", 3).contains("new runs take order@v2"));
+    assert_eq!(
+        warnings("w4", "q", 3),
+        "order@v3 is not rolled out: new runs take order@v2, which this worker lacks, so they wait unless another one has it; `holdfast deploy set order@v3` rolls it out"
+    );
     assert_eq!(warnings("w5", "other", 2), "");
 }
 

@@ -344,7 +344,7 @@ fn a_removed_limit_admits_all_waiters_and_its_row_is_deleted_after_use() {
 }
 
 /// Returns the command with which a worker connects and declares the limit `stripe`.
-fn attach_with(spec: LimitSpec, process: &str) -> ClientCommand {
+pub fn attach_with(spec: LimitSpec, process: &str) -> ClientCommand {
     ClientCommand::Attach(Attach {
         session: None,
         process: ProcessId::new(process).unwrap(),
@@ -359,25 +359,6 @@ fn attach_with(spec: LimitSpec, process: &str) -> ClientCommand {
         entities: Vec::new(),
         capacity: None,
     })
-}
-
-#[test]
-fn a_worker_declares_a_limit_only_if_it_has_no_declaration_yet() {
-    let mut story = Story::new();
-    let two_at_a_time = LimitSpec {
-        concurrency: Some(2),
-        ..ONE_AT_A_TIME
-    };
-    let declared = |story: &Story| {
-        let limit = story.rows.limit(&stripe()).unwrap();
-        limit.and_then(|limit| limit.spec)
-    };
-    story.send(attach_with(LimitSpec::default(), "w0"));
-    assert_eq!(declared(&story), None);
-    story.send(attach_with(ONE_AT_A_TIME, "w1"));
-    assert_eq!(declared(&story), Some(ONE_AT_A_TIME));
-    story.send(attach_with(two_at_a_time, "w2"));
-    assert_eq!(declared(&story), Some(ONE_AT_A_TIME));
 }
 
 #[test]

@@ -99,7 +99,7 @@ async fn limits_can_be_set_listed_and_removed() {
             0,
             &[
                 &format!("Saved limit payments: {spec}"),
-                "(was 1000/s, burst 100). Revert with: holdfast limit set payments --rate 1000/s --burst 100",
+                "(was 1000/s, burst 100). It replaces the numbers in the code of workers. Revert with: holdfast limit rm payments",
             ],
         );
     test.call("limit set payments")
@@ -111,26 +111,34 @@ async fn limits_can_be_set_listed_and_removed() {
     let no_rate = "\"fast\" is not a rate; use a form like 10/s, 600/m or 5/250ms";
     test.call("limit set payments --rate fast")
         .exits_with(2, &[no_rate]);
-    test.call("limit list").exits_with(0, &["payments", spec]);
+    test.call("limit list")
+        .exits_with(0, &["payments", spec, "limit set"]);
     assert_eq!(test.call("limit list -o id").stdout, "payments\n");
     assert_eq!(test.call("limit list -o json").json()[0]["waiting"], "0");
     let lines = test.call("limit list -o jsonl").stdout;
     assert_eq!(lines.lines().count(), 1);
+    let of_worker = "Limit payments has the numbers in the code of worker";
     test.call("limit rm payments")
-        .exits_with(0, &["Removed limit payments (was 10/s"]);
-    test.call("limit delete payments").fails_with(
+        .exits_with(0, &["Removed limit payments (was 10/s", of_worker]);
+    test.call("limit show payments")
+        .exits_with(0, &["1000/s, burst 100", "worker "]);
+    test.call("limit delete crm").fails_with(
         3,
-        "not found: there is no limit payments; `holdfast limit list` lists them",
+        "not found: there is no limit crm; `holdfast limit list` lists them",
     );
-    assert_eq!(test.call("limit list -o id").stdout, "");
 
     let set = "Saved limit stripe:*: 2/m, burst 1";
     test.call("limit set stripe:* --rate 2/m")
         .exits_with(0, &[set, "each key separately, e.g. to stripe:a"]);
     test.call("limit set stripe:big --concurrency 9")
         .exits_with(0, &["Saved limit stripe:big: 9 at a time"]);
+    test.call("limit set stripe:big --concurrency 9 --rate 1/s")
+        .exits_with(
+            0,
+            &["Revert with: holdfast limit set stripe:big --concurrency 9"],
+        );
     test.call("limit show stripe:acct_42")
-        .exits_with(0, &["stripe:acct_42", "2/m, burst 1"]);
+        .exits_with(0, &["stripe:acct_42", "2/m, burst 1", "limit stripe:*"]);
     test.call("limit list")
         .exits_with(0, &["2/m, burst 1 for each key", "9 at a time"]);
     test.call("limit rm stripe:acct_42")

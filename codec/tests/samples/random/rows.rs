@@ -17,7 +17,7 @@ use holdfast_scheduler::{
         ended_runs::EndedRuns,
         failed_attempt::{AttemptKind, FailedAttempt},
         limit::{Limit, Scope, ServedTurn},
-        limit_waiter::Arrival,
+        limit_waiter::{Arrival, UndoLimits},
         map::Map,
         request::{RequestInput, RequestNumbers, SettledRequest},
         run::{
@@ -278,6 +278,7 @@ impl Choices {
                 capacity: self.maybe(Self::capacity),
                 since: self.time(),
                 leaving: self.flag(),
+                limits: self.list(|choices| (choices.limit_name(), choices.limit_spec())),
                 protocol: Protocol(self.n32()),
             })),
             Key::Limit(_) => Row::Limit(Limit {
@@ -290,6 +291,8 @@ impl Choices {
                 waiting: self.n32(),
                 oldest: self.maybe(Self::time),
                 served: self.list(Self::served_turn),
+                has_served_undo_last: self.flag(),
+                declared_by: self.maybe(Self::name),
             }),
             Key::Workflow(_) => Row::Workflow(Workflow {
                 name: self.name(),
@@ -613,6 +616,17 @@ impl Choices {
             is_request: self.flag(),
             inherited_key: self.inherited_key(),
             is_unclear: self.flag(),
+            limits: self.maybe(|choices| {
+                Box::new(UndoLimits {
+                    names: choices.list(Self::limit_name),
+                    admitted: choices.flag(),
+                    called: choices.maybe(|choices| Arrival {
+                        since: choices.time(),
+                        ticket: (choices.n64(), choices.n32()),
+                    }),
+                    missed_calls: choices.n32(),
+                })
+            }),
         }
     }
 

@@ -99,6 +99,7 @@ impl Choices {
 
     fn signature(&mut self) -> Signature {
         Signature {
+            occurrence: self.n32(),
             kind: self.one_of(&KINDS),
             name: self.name(),
             target: self.maybe(Self::run_id),

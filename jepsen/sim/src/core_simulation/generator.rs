@@ -671,7 +671,7 @@ pub(super) fn attach(process: &str, session: Option<SessionId>) -> Attach {
         workflows: (1..=2).map(|v| (name("order"), Version(v))).collect(),
         shapes: Vec::new(),
         steps: steps.map(name).to_vec(),
-        limits: Vec::new(),
+        limits: vec![limits::declared_by(process)],
         slots: 10,
         capacity: None,
         protocol: if is_new {

@@ -207,7 +207,7 @@ fn open_step<R: Rows>(
     run.add_open_operation(operation.number, operation.key.clone(), kind);
     if run.inherited.keep_key(operation) && matches!(spec.certainty, Certainty::Reconcile(_)) {
         // It may have happened before the restart.
-        remember_undo(run, operation.number);
+        remember_undo(run, operation.number, context.level);
         if let Some(step) = run.step_mut(operation.number) {
             step.phase = Phase::Probe;
         }

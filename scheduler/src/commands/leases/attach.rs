@@ -5,13 +5,18 @@ use std::{collections::BTreeMap, sync::Arc};
 use crate::{
     apply_context::ApplyContext,
     bounds,
-    commands::{deploys::diverged_runs, entities, limits::set_limit},
+    commands::{
+        deploys::diverged_runs,
+        entities,
+        limits::{declarations, set_limit},
+    },
     effect::Effect,
     entry::{Attach, EntitySpec},
     ids::{LimitName, Name, ProcessId, Protocol, SessionId, Version},
     levels, limit_families,
     reply::{Rejected, Reply},
     rows::{Fault, Key, Row, Rows, TypedRows},
+    shell,
     values::run::{Session, VersionRow, Workflow},
 };
 
@@ -43,7 +48,11 @@ fn attach<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Attach) -> Resul
         let known = known.as_ref().and_then(|known| known.capacity);
         known.map_or(new, |known| known.with_newest(new.share))
     });
-    let session = Session {
+    // A spec that restricts nothing would remove the declaration of the limit.
+    let limits = command.limits.iter();
+    let limits = limits.filter(|(_, spec)| spec.is_restrictive());
+    let follows_workers = context.level >= levels::LIMITS_FOLLOW_WORKERS;
+    let session = Arc::new(Session {
         id,
         process: command.process.clone(),
         worker: command.worker.clone(),
@@ -55,15 +64,26 @@ fn attach<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Attach) -> Resul
         since,
         leaving: false,
         protocol,
-    };
-    let has_changed = known.is_none_or(|known| *known != session);
-    context.put(Key::Session(id), Row::Session(Arc::new(session)));
+        limits: limits
+            .clone()
+            .filter(|_| follows_workers)
+            .cloned()
+            .collect(),
+    });
+    let has_changed = known.as_ref() != Some(&session);
+    context.put(Key::Session(id), Row::Session(Arc::clone(&session)));
     let mut warnings = register_versions(context, command)?;
     warnings.extend(register_workflows(context, command)?);
-    // A spec that restricts nothing would remove the declaration of the limit.
-    let limits = command.limits.iter();
-    for (name, spec) in limits.filter(|(_, spec)| spec.is_restrictive()) {
-        limit_families::declare_for_worker(context, name, *spec)?;
+    if follows_workers {
+        if let Some(known) = known.filter(|known| known.limits != session.limits) {
+            declarations::follow(context, &known)?;
+        }
+        declarations::follow(context, &session)?;
+        warnings.extend(declarations::warnings(context, &session)?);
+    } else {
+        for (name, spec) in limits {
+            limit_families::declare_for_worker(context, name, *spec)?;
+        }
     }
     clear_suspicion(context, &command.process)?;
     diverged_runs::resume_for(context, id)?;
@@ -217,6 +237,17 @@ fn register_workflows<R: Rows>(
             Some(known) if known.current < version && known.rolled_back_from >= Some(version) => {
                 warnings.push(format!(
                     "{name}@v{version} was rolled back, so new runs take v{}",
+                    known.current
+                ));
+            }
+            Some(known)
+                if known.current < version
+                    && context.level >= levels::MISSING_ROLLOUT_WARNING
+                    && !command.workflows.contains(&(name.clone(), known.current)) =>
+            {
+                let target = shell::operand(&format!("{name}@v{version}"));
+                warnings.push(format!(
+                    "{name}@v{version} is not rolled out: new runs take {name}@v{}, which this worker lacks, so they wait unless another one has it; `holdfast deploy set {target}` rolls it out",
                     known.current
                 ));
             }

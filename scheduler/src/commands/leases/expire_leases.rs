@@ -14,7 +14,7 @@ use crate::{
             },
             room,
         },
-        limits::stopping_attempts,
+        limits::{declarations, stopping_attempts},
         requests::dead_letters::retries,
         runs::ending::store_or_finish,
         steps::{
@@ -120,14 +120,14 @@ pub fn end_session_at_once<R: Rows>(
 fn delete_session<R: Rows>(context: &mut ApplyContext<'_, R>, id: SessionId) -> Result<(), Fault> {
     context.with_savepoint(|context| {
         stopping_attempts::end_all_of(context, id)?;
-        for (workflow, _) in context
-            .session(id)?
-            .iter()
-            .flat_map(|session| &session.workflows)
-        {
+        let session = context.session(id)?;
+        for (workflow, _) in session.iter().flat_map(|session| &session.workflows) {
             retries::begin_sweep(context, workflow)?;
         }
         context.delete(Key::Session(id));
+        if let Some(session) = &session {
+            declarations::follow(context, session)?;
+        }
         context.emit(Effect::SessionEnded(id));
         Ok(Reply::Done)
     })?;

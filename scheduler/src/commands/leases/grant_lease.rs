@@ -18,16 +18,17 @@ use crate::{
             lost_lease::lose_driver_lease,
             room::{self, Room},
         },
-        limits::{limit_calls::admit_for_lease, limit_queue::check_limits_again},
+        limits::{limit_calls::admit_for_lease, limit_queue::check_limits_again, limited_undos},
         starts::{open_input, start::version_for},
     },
     effect::Effect,
     entry::{GrantLease, Work},
-    ids::{Fence, OperationNo, SessionId, Version},
+    ids::{FeatureLevel, Fence, OperationNo, SessionId, Version},
     levels,
     reply::{Reply, StepGrant},
     rows::{Fault, Rows, TypedRows},
     values::{
+        limit_waiter::UndoLimits,
         run::{KeySource, Run},
         step::{PendingUndo, Phase, Step},
     },
@@ -85,6 +86,10 @@ pub fn apply<R: Rows>(
             announce(context, command, grant, driver);
         }
         Work::Undo(_, operation) => {
+            if !limited_undos::admit_for_lease(context, run)? {
+                context.store_run(row);
+                return Ok(Reply::NothingToDo); // the leader returns the credit
+            }
             let grant = grant_undo_lease(context, run, *operation, command.session);
             announce(context, command, grant, None);
         }
@@ -198,20 +203,20 @@ fn grant_step_lease<R: Rows>(
         key_source: Some(source)
             .filter(|source| *source != KeySource::numbered(generation, operation)),
     };
-    remember_undo(run, operation);
+    remember_undo(run, operation, context.level);
     Some(grant)
 }
 
 /// Remembers the undo of an open step that may have happened.
-pub fn remember_undo(run: &mut Run, operation: OperationNo) {
-    if let Some(undo) = new_undo(run, operation) {
+pub fn remember_undo(run: &mut Run, operation: OperationNo, level: FeatureLevel) {
+    if let Some(undo) = new_undo(run, operation, level) {
         run.undos.push(undo);
         run.undos.sort_by_key(|undo| undo.operation);
     }
 }
 
 /// The undo of a step, unless the run has it already.
-fn new_undo(run: &Run, operation: OperationNo) -> Option<PendingUndo> {
+fn new_undo(run: &Run, operation: OperationNo, level: FeatureLevel) -> Option<PendingUndo> {
     let step = run
         .step(operation)
         .filter(|step| step.phase == Phase::Body)?;
@@ -219,6 +224,8 @@ fn new_undo(run: &Run, operation: OperationNo) -> Option<PendingUndo> {
     if run.undo(operation).is_some() {
         return None;
     }
+    let is_request = step.attempts.sent().is_some();
+    let is_limited = !step.limits.is_empty() && !is_request && level >= levels::UNDOS_PASS_LIMITS;
     Some(PendingUndo {
         operation,
         step: step.step.clone(),
@@ -233,7 +240,13 @@ fn new_undo(run: &Run, operation: OperationNo) -> Option<PendingUndo> {
         key: step.key,
         inherited_key: step.inherited_key.clone(),
         is_unclear: false,
-        is_request: step.attempts.sent().is_some(),
+        is_request,
+        limits: is_limited.then(|| {
+            Box::new(UndoLimits {
+                names: step.limits.clone(),
+                ..UndoLimits::default()
+            })
+        }),
     })
 }
 

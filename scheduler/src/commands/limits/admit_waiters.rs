@@ -1,4 +1,4 @@
-//! `AdmitWaiters`: admits or calls steps that wait for a limit, in the order of its queue.
+//! `AdmitWaiters`: admits or calls steps and undos that wait for a limit, in the order of its queue.
 //!
 //! The leader searches for waiters that can be admitted (`waiter_search`) and names them in the
 //! command. A command that names none checks the first waiters itself.
@@ -13,6 +13,7 @@ use crate::{
         limits::{
             limit_calls::{call_step, needs_call},
             limit_queue::{QueueOrder, admit_step},
+            limited_undos,
             waiter_search::{CHECK_AGAIN_AFTER, WaiterSearch},
         },
         runs::ending::store_or_finish,
@@ -21,6 +22,7 @@ use crate::{
     entry::{AdmitWaiters, Work},
     ids::{LimitName, OperationNo, RunId},
     levels,
+    memory_indexes::LimitQueue,
     reply::Reply,
     rows::{Fault, Rows, TypedRows},
     time::{Millis, Timestamp},
@@ -35,7 +37,9 @@ pub fn apply<R: Rows>(
 ) -> Result<Reply, Fault> {
     let sessions = views::sessions(context)?;
     let has_capacities = has_capacities(&sessions);
-    let (waiters, mut has_more) = if has_capacities && command.waiters.is_empty() {
+    let queue = context.indexes().limit_queues.get(&command.limit);
+    let needs_search = has_capacities || queue.is_some_and(LimitQueue::has_undos);
+    let (waiters, mut has_more) = if needs_search && command.waiters.is_empty() {
         search_first_waiters(context, &command.limit)?
     } else {
         waiters_to_check(context, command)
@@ -52,11 +56,11 @@ pub fn apply<R: Rows>(
             has_more = false; // no other waiter can be admitted either
             break;
         }
-        let Work::Step(run, operation) = work else {
-            continue;
-        };
-        let reply = context
-            .with_run_savepoint(run, |context| admit(context, run, *operation, &sessions))?;
+        let reply = context.with_run_savepoint(work.run(), |context| match work {
+            Work::Step(run, operation) => admit(context, run, *operation, &sessions),
+            Work::Undo(run, operation) => admit_undo(context, run, *operation, &sessions),
+            Work::Run(_) => Ok(Reply::NothingToDo),
+        })?;
         count += u32::from(reply == Reply::Done);
         has_refused |= reply != Reply::Done;
     }
@@ -135,6 +139,22 @@ fn admit<R: Rows>(
         return Ok(Reply::NothingToDo);
     }
     store_or_finish(context, run)?;
+    Ok(Reply::Done)
+}
+
+fn admit_undo<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    id: &RunId,
+    operation: OperationNo,
+    sessions: &[Arc<Session>],
+) -> Result<Reply, Fault> {
+    let Some(mut run) = context.run(id)?.map(Arc::unwrap_or_clone) else {
+        return Ok(Reply::NothingToDo);
+    };
+    if !limited_undos::pass(context, &mut run, operation, sessions)? {
+        return Ok(Reply::NothingToDo);
+    }
+    context.store_run(run);
     Ok(Reply::Done)
 }
 

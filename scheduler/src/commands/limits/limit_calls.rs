@@ -24,9 +24,7 @@ pub const MISSED_CALLS_MAX: u32 = 3;
 
 /// Whether a step has to be called instead of being admitted.
 pub fn needs_call(run: &Run, step: &Step, sessions: &[Arc<Session>]) -> bool {
-    let pool = run.worker_pool(step);
-    let mut with_capacity = sessions.iter().filter(|session| session.capacity.is_some());
-    step.missed_calls < MISSED_CALLS_MAX && with_capacity.any(|session| pool.contains(session))
+    step.missed_calls < MISSED_CALLS_MAX && run.worker_pool(step).has_capacities(sessions)
 }
 
 /// Calls a step that waits for limits if all of them would admit it. Returns whether it was called.

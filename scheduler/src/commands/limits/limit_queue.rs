@@ -15,6 +15,7 @@ use crate::{
     ids::{LimitName, OperationNo},
     levels, limit_families,
     rows::{Fault, Key, Row, Rows, TypedRows},
+    time::Millis,
     values::{
         limit::Limit,
         run::Run,
@@ -182,6 +183,28 @@ fn others_come_first<R: Rows>(
         .any(|(is_called, calls)| !is_called || !is_admission_left(admissions, calls))
 }
 
+/// Closes a limit for all runs, because a called service is overloaded.
+pub fn close_limit<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    name: &LimitName,
+    after: Millis,
+) -> Result<(), Fault> {
+    let now = context.now;
+    let limit = limit_families::current(context, name, now)?;
+    let mut limit = limit.unwrap_or_else(|| Limit::undeclared(now));
+    limit.close(now, after);
+    if context.level >= levels::SLOW_LIMITS_SKIP_STAGES {
+        limit.skip_stages_if_slow();
+    }
+    let at = limit.next_admission(now).unwrap_or(now);
+    context.put(Key::Limit(name.clone()), Row::Limit(limit));
+    context.emit(Effect::LimitWaits {
+        limit: name.clone(),
+        at,
+    });
+    Ok(())
+}
+
 /// Frees the places that a step holds at its limits.
 pub fn release_limits<R: Rows>(
     context: &mut ApplyContext<'_, R>,
@@ -244,7 +267,7 @@ pub fn free_unused_places<R: Rows>(
     Ok(())
 }
 
-/// Lets the leader check every limit for which a step of the run waits.
+/// Lets the leader check every limit for which a step or an undo of the run waits.
 pub fn check_limits_again<R: Rows>(context: &mut ApplyContext<'_, R>, run: &Run) {
     let at = context.now;
     let limits: BTreeSet<&LimitName> = run.limit_waits().map(|(limit, _, _)| limit).collect();

@@ -19,7 +19,7 @@ use crate::{
         limit::{Limit, ServedTurn},
         limit_waiter::LimitWaiter,
         run::Run,
-        run_order::QueuePlace,
+        run_order::{Lane, QueuePlace},
         step::Step,
     },
     views,
@@ -69,6 +69,7 @@ pub fn assign_again<R: Rows>(context: &ApplyContext<'_, R>, run: &mut Run) -> Re
 
 /// Remembers how far the queue has got. Before release 0.4.0 all turns are 0, so nothing is stored.
 pub fn record_admission(limit: &mut Limit, place: QueuePlace) {
+    limit.has_served_undo_last = place.lane == Lane::Undos;
     let (priority, turn) = (place.priority.0, place.turn);
     if limit.waiting > 0 && turn > served_turn(limit, priority) {
         limit.served.retain(|served| served.priority != priority);
@@ -121,7 +122,7 @@ fn choose_turn<R: Rows>(
         let front = odd_turn_behind(head.turn.max(served));
         let of_tenant = queue.count_of_tenant(&run.order);
         let without_gaps = front + ROUND * (of_tenant + own.len()) as u64;
-        if turn > without_gaps + GAP_MAX && of_tenant < queue.waiters().len() {
+        if turn > without_gaps + GAP_MAX && of_tenant < queue.len_of(Lane::Steps) {
             turn = without_gaps;
         }
         let first_turn = if may_pass(run, step, &queue.waiters()[&head]) {

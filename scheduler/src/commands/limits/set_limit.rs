@@ -1,7 +1,8 @@
-//! `SetLimit`: declares or changes a limit, or removes its declaration; steps keep their places.
+//! `SetLimit`: sets a limit, or removes its setting so that the workers decide again; steps keep their places.
 
 use crate::{
     apply_context::ApplyContext,
+    commands::limits::declarations::{self, Declaration},
     effect::Effect,
     entry::SetLimit,
     ids::LimitName,
@@ -37,7 +38,16 @@ pub fn apply<R: Rows>(
         limit.open(now); // a step may have closed it for years
         context.put(Key::Limit(name.clone()), Row::Limit(limit));
     }
-    limit_families::declare(context, name, spec)?;
+    let of_workers = match spec {
+        Some(_) => None,
+        None => declarations::strictest(context)?.remove(name),
+    };
+    match of_workers {
+        Some(Declaration { spec, worker }) => {
+            limit_families::declare(context, name, Some(spec), Some(worker))?;
+        }
+        None => limit_families::declare(context, name, spec, None)?,
+    }
     let limit = context.limit(name)?;
     let at = limit.and_then(|limit| limit.next_admission(now));
     let at = at.unwrap_or(now);

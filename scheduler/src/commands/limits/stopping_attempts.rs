@@ -11,8 +11,8 @@ use crate::{
     apply_context::ApplyContext,
     bounds,
     commands::{
-        leases::room::{change_capacity, has_capacity},
-        limits::limit_queue::free_places,
+        leases::room::change_capacity,
+        limits::{limit_queue::free_places, limited_undos},
     },
     effect::Effect,
     ids::{Fence, LimitName, OperationNo, Protocol, SessionId},
@@ -64,23 +64,30 @@ pub fn keep_places<R: Rows>(
     begin(context, lease.fence, attempt)
 }
 
-/// Keeps the place that the running undo of a run has at its worker.
+/// Ends the undos of a terminated run. A running one keeps its places at its limits and at its worker.
 pub fn keep_place_of_undo<R: Rows>(
     context: &mut ApplyContext<'_, R>,
-    run: &Run,
+    run: &mut Run,
 ) -> Result<(), Fault> {
-    let attempts = run.undos.iter().filter_map(|undo| undo.attempts.as_ref());
-    for lease in attempts.filter_map(Attempts::lease) {
-        if has_capacity(context, lease.session)? {
+    for undo in &mut run.undos {
+        if let Some(lease) = undo.attempts.as_ref().and_then(Attempts::lease).copied()
+            && let Some(session) = context.session(lease.session)?
+            && (session.capacity.is_some() || has_concurrency(context, undo.limit_names())?)
+        {
             let attempt = StoppingAttempt {
-                session: lease.session,
-                limits: Vec::new(),
+                session: session.id,
+                limits: undo.limit_names().to_vec(),
                 since: context.now,
                 lease_ends: None,
-                can_be_confirmed: true,
+                can_be_confirmed: session.capacity.is_some()
+                    || session.protocol >= Protocol::CONFIRMS_STOPS,
             };
+            if let Some(limits) = &mut undo.limits {
+                limits.admitted = false;
+            }
             begin(context, lease.fence, attempt)?;
         }
+        limited_undos::release(context, undo)?;
     }
     Ok(())
 }

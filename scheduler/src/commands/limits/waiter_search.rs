@@ -2,6 +2,7 @@
 //!
 //! It follows the order of the queue, but leaves out all further waiters of a pool that has no worker, or enough calls. So it
 //! does with a group, the waiters of a pool that have the same limits, if one of those is closed. It reads no runs.
+//! It takes from the lanes of undos and steps in turn.
 
 use std::{
     collections::{BTreeMap, btree_map::Entry},
@@ -20,7 +21,7 @@ use crate::{
     values::{
         limit_waiter::{LimitWaiter, WorkerPool},
         run::Session,
-        run_order::QueuePlace,
+        run_order::{Lane, QueuePlace},
     },
     views,
 };
@@ -74,6 +75,7 @@ pub struct WaiterSearch {
     admissions: BTreeMap<LimitName, u32>,
     /// The pools that are still searched, by their next waiters.
     pools: BTreeMap<QueuePlace, SearchedPool>,
+    next_lane: Lane,
 }
 
 #[derive(Debug)]
@@ -113,10 +115,16 @@ impl WaiterSearch {
             has_capacities: false,
             admissions: BTreeMap::new(),
             pools: BTreeMap::new(),
+            next_lane: Lane::Undos,
         };
         if let Some(queue) = queue
             && search.admissions_at(rows, &search.limit.clone())? > 0
         {
+            if queue.has_undos()
+                && let Some(limit) = rows.limit(&search.limit)?
+            {
+                search.next_lane = limit.next_lane();
+            }
             search.sessions = views::sessions(rows)?;
             search.has_capacities = room::has_capacities(&search.sessions);
             match search.wider_limit(indexes, queue) {
@@ -147,7 +155,7 @@ impl WaiterSearch {
             if self.found.is_full() {
                 break;
             }
-            let Some((place, mut pool)) = self.pools.pop_first() else {
+            let Some((place, mut pool)) = self.take_next_pool() else {
                 break;
             };
             if !self.admits(rows, &limit, &pool)? {
@@ -157,6 +165,9 @@ impl WaiterSearch {
             let mut open_group = pool.open_groups.remove(&place);
             if let Some(waiter) = queue.waiters().get(&place) {
                 let passes = self.check_waiter(rows, indexes, waiter, &mut pool)?;
+                if passes {
+                    self.next_lane = place.lane.other();
+                }
                 open_group = passes.then(|| waiter.other_limits.clone());
             }
             if let Some(limits) = open_group
@@ -171,6 +182,13 @@ impl WaiterSearch {
         Ok(())
     }
 
+    /// The first pool of the lane whose turn it is, or else of the other one.
+    fn take_next_pool(&mut self) -> Option<(QueuePlace, SearchedPool)> {
+        let from_lane = self.pools.range(QueuePlace::start_of(self.next_lane)..);
+        let (&place, _) = from_lane.chain(&self.pools).next()?;
+        self.pools.remove_entry(&place)
+    }
+
     /// A limit whose queue has all of these waiters and more, such as `mail` for `mail:acme`. Its order decides. Otherwise
     /// each tenant would get past the others there, and have calls of its own.
     fn wider_limit<'q>(
@@ -180,7 +198,7 @@ impl WaiterSearch {
     ) -> Option<&'q LimitName> {
         let decides = |other: &LimitQueue| {
             other.waiters().len() > queue.waiters().len()
-                && (self.has_capacities || other.has_tenants())
+                && (self.has_capacities || other.has_tenants() || other.has_undos())
         };
         let mut limits = queue.common_limits();
         limits.find(|limit| indexes.limit_queues.get(*limit).is_some_and(decides))

@@ -64,7 +64,7 @@ pub fn send_step<R: Rows>(
     }
     if let (Some(key), Some(step)) = (key, run.step_mut(operation)) {
         step.attempts.send(key);
-        remember_undo(run, operation);
+        remember_undo(run, operation, context.level);
     }
     Ok(None)
 }

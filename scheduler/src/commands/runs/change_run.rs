@@ -222,7 +222,7 @@ pub fn terminate_run<R: Rows>(
         keep_places(context, &mut run, operation)?;
         close_step(context, &mut run, operation)?;
     }
-    keep_place_of_undo(context, &run)?;
+    keep_place_of_undo(context, &mut run)?;
     run.driver.end_lease();
     let end = match run.planned_end() {
         Some(first @ End::Terminated { .. }) => first.clone(),

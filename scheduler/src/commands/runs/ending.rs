@@ -12,6 +12,7 @@ use crate::{
         leases::room::release_paused_run,
         limits::{
             limit_queue::{free_unused_places, release_limits},
+            limited_undos,
             stopping_attempts::keep_places,
         },
         requests::outgoing,
@@ -75,6 +76,7 @@ pub fn store_or_finish<R: Rows>(
             entities::end_request(context, run, &end)?;
         }
     }
+    limited_undos::follow_run(context, run)?;
     context.store_run(row);
     Ok(())
 }

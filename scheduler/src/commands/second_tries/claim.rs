@@ -381,7 +381,7 @@ pub fn continue_step<R: Rows>(
 ) -> Option<Outcome> {
     let may_have_happened = leftover.state.may_have_happened();
     if may_have_happened {
-        remember_undo(run, operation);
+        remember_undo(run, operation, context.level);
         if let Some(undo) = run.undo_mut(operation) {
             undo.is_request = spec.request.is_some();
         }

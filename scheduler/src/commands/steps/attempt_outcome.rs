@@ -8,18 +8,16 @@ use crate::{
     apply_context::ApplyContext,
     commands::{
         leases::lost_lease::decide_lost_step,
-        limits::limit_queue::{release_limits, schedule_step},
+        limits::limit_queue::{close_limit, release_limits, schedule_step},
         runs::ending::{begin_ending, close_step, close_withdrawn_step},
     },
-    effect::Effect,
     entry::{AttemptOutcome, Work},
     ids::{Fence, LimitName, OperationNo},
-    levels, limit_families,
+    levels,
     reply::{End, Outcome},
-    rows::{Fault, Key, Row, Rows},
+    rows::{Fault, Rows},
     time::Millis,
     values::{
-        limit::Limit,
         retry_policy::{DelayInputs, GiveUp, Jitter, RetryDecision},
         run::{Mode, Run},
         step::{Phase, failure_of, poll_delay, truncated},
@@ -307,7 +305,7 @@ fn fail_run<R: Rows>(
     Ok(())
 }
 
-/// Closes a limit for all runs, because a called service is overloaded. No failure is counted.
+/// Closes a limit of the step, which then waits for it again. No failure is counted.
 fn throttle<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
@@ -323,19 +321,7 @@ fn throttle<R: Rows>(
     };
     step.attempts
         .set_error(&format!("throttled by {name}: {message}"));
-    let now = context.now;
-    let limit = limit_families::current(context, name, now)?;
-    let mut limit = limit.unwrap_or_else(|| Limit::undeclared(now));
-    limit.close(now, after);
-    if context.level >= levels::SLOW_LIMITS_SKIP_STAGES {
-        limit.skip_stages_if_slow();
-    }
-    let at = limit.next_admission(now).unwrap_or(now);
-    context.put(Key::Limit(name.clone()), Row::Limit(limit));
-    context.emit(Effect::LimitWaits {
-        limit: name.clone(),
-        at,
-    });
+    close_limit(context, name, after)?;
     schedule_step(context, run, operation)?;
     Ok(None)
 }

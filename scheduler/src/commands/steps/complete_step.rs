@@ -16,6 +16,7 @@ use crate::{
             run_status, store_part,
         },
         leases::grant_lease::remember_undo,
+        limits::limited_undos,
         runs::{change_run::resume_run, ending::store_or_finish},
         steps::{attempt_outcome::finish_attempt, named_keys},
     },
@@ -78,6 +79,9 @@ pub fn apply<R: Rows>(
         Selected::Step(operation) => settle_step(context, &mut run, operation, command)?,
         Selected::Undo(operation) => {
             named_keys::retire_undone(context, &run, operation)?;
+            if let Some(undo) = run.undo_mut(operation) {
+                limited_undos::release(context, undo)?;
+            }
             run.remove_undo(operation);
             context.deliver(&mut run, Delivery::note(note(command)));
         }
@@ -102,7 +106,7 @@ fn settle_step<R: Rows>(
     let outcome = match &command.outcome {
         StatedOutcome::Done(output) => {
             store_part::require_protocol(run, output, context.level);
-            remember_undo(run, operation); // the person may have done the step before any worker got it
+            remember_undo(run, operation, context.level); // the person may have done the step before any worker got it
             AttemptOutcome::Done(if output.is_empty() {
                 Bytes::from_static(b"null")
             } else {

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use crate::{
     apply_context::ApplyContext,
     commands::{
+        limits::{limit_queue::close_limit, limited_undos},
         requests::outgoing,
         runs::{
             children::withdraw_children_before_fold,
@@ -144,6 +145,7 @@ pub fn schedule_next_undo<R: Rows>(
 /// Stores a child that is open again, and begins to undo its steps.
 pub fn undo_child<R: Rows>(context: &mut ApplyContext<'_, R>, mut child: Run) -> Result<(), Fault> {
     schedule_next_undo(context, &mut child)?;
+    limited_undos::follow_run(context, &mut child)?;
     context.store_run(child);
     Ok(())
 }
@@ -167,6 +169,21 @@ pub fn finish_undo_attempt<R: Rows>(
 ) -> Result<(), Fault> {
     if matches!(outcome, AttemptOutcome::Done(_)) {
         named_keys::retire_undone(context, run, operation)?;
+    }
+    if let Some(undo) = run.undo_mut(operation) {
+        limited_undos::release(context, undo)?;
+        if let AttemptOutcome::Throttled {
+            limit,
+            after,
+            message,
+        } = outcome
+            && undo.limit_names().contains(limit)
+            && let Some(attempts) = &mut undo.attempts
+        {
+            attempts.set_error(&format!("throttled by {limit}: {message}"));
+            attempts.schedule(context.now);
+            return close_limit(context, limit, *after);
+        }
     }
     decide_undo(context, run, operation, outcome);
     Ok(())

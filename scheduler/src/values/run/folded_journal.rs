@@ -87,6 +87,7 @@ mod tests {
             key: None,
             inherited_key: None,
             is_unclear: false,
+            limits: None,
         }
     }
 

@@ -2,9 +2,9 @@
 
 use crate::{
     effect::Needs,
-    ids::{Name, ProcessId, Protocol, SessionId, Version},
+    ids::{LimitName, Name, ProcessId, Protocol, SessionId, Version},
     time::Timestamp,
-    values::capacity::Capacity,
+    values::{capacity::Capacity, limit::LimitSpec},
 };
 
 /// A worker process as one partition knows it. The fields are those of `Attach`.
@@ -23,6 +23,8 @@ pub struct Session {
     /// The worker left for good. It gets no more work, and the session ends with its last lease.
     pub leaving: bool,
     pub protocol: Protocol,
+    /// Empty below level `LIMITS_FOLLOW_WORKERS`.
+    pub limits: Vec<(LimitName, LimitSpec)>,
 }
 
 impl Session {

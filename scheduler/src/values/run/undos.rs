@@ -1,6 +1,6 @@
 //! Which undos of a run have to be executed, and in which order.
 
-use super::Run;
+use super::{Mode, Run};
 use crate::{
     ids::OperationNo,
     reply::End,
@@ -38,6 +38,12 @@ impl Run {
         let undo = self.undos.iter().rev().find(|undo| self.must_undo(undo))?;
         let step_is_over = self.step(undo.operation).is_none();
         step_is_over.then_some(undo)
+    }
+
+    /// The next undo, unless the run is paused or quarantined.
+    pub fn due_undo(&self) -> Option<&PendingUndo> {
+        let goes_on = matches!(self.mode, Mode::Live | Mode::Undoing { .. });
+        self.next_undo().filter(|_| goes_on)
     }
 
     pub fn running_undo(&self) -> Option<&PendingUndo> {

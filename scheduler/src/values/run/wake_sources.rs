@@ -12,8 +12,8 @@ use crate::{
     values::{
         limit_waiter::{Arrival, LimitWaiter, WorkerPool},
         ready_work::{ReadyWork, Stage, WorkClass},
-        run_order::QueuePlace,
-        step::{AttemptState, Attempts, Step, StepLease},
+        run_order::{Lane, QueuePlace},
+        step::{AttemptState, Attempts, PendingUndo, Step, StepLease},
     },
 };
 
@@ -143,6 +143,18 @@ impl Run {
             workflow: self.workflow.clone(),
             exclusive: self.worker_failures.is_exclusive(),
             refused_by: self.worker_failures.refused_by.clone(),
+            lane: Lane::Steps,
+        }
+    }
+
+    pub fn pool_of_undo(&self, undo: &PendingUndo) -> WorkerPool {
+        WorkerPool {
+            needs: undo.needs(),
+            driver: None,
+            workflow: self.workflow.clone(),
+            exclusive: false,
+            refused_by: Vec::new(),
+            lane: Lane::Undos,
         }
     }
 
@@ -163,9 +175,7 @@ impl Run {
         if self.is_live() {
             self.add_ready_steps(&mut work);
         }
-        if matches!(self.mode, Mode::Live | Mode::Undoing { .. }) {
-            work.extend(self.ready_undo());
-        }
+        work.extend(self.ready_undo());
         work
     }
 
@@ -243,17 +253,15 @@ impl Run {
     }
 
     fn ready_undo(&self) -> Option<(Work, ReadyWork)> {
-        let undo = self.next_undo().filter(|undo| !undo.is_request)?;
+        let undo = self
+            .due_undo()
+            .filter(|undo| !undo.is_request && undo.has_had_turn())?;
         let AttemptState::Scheduled { since } = undo.attempts.as_ref()?.state else {
             return None;
         };
-        let needs = Needs::Step {
-            queue: undo.queue.clone(),
-            step: undo.undo.clone(),
-        };
         let class = WorkClass {
             is_undo: true,
-            ..self.class_with(needs)
+            ..self.class_with(undo.needs())
         };
         Some((
             Work::Undo(self.id.clone(), undo.operation),
@@ -276,6 +284,17 @@ impl Run {
     pub fn steps_at_limits(&self) -> impl Iterator<Item = (OperationNo, &Step, Arrival)> {
         let steps = self.steps().filter(move |_| self.is_live());
         steps.filter_map(|(operation, step)| Some((operation, step, step.arrival()?)))
+    }
+
+    /// The undo in the queues of limits, also if it is called. It has the same place in all of them.
+    pub fn undo_at_limits(&self) -> Option<(&PendingUndo, QueuePlace, Timestamp)> {
+        let undo = self.due_undo()?;
+        let Arrival { since, ticket } = undo.arrival()?;
+        Some((
+            undo,
+            QueuePlace::of_undo(self.order.priority, ticket),
+            since,
+        ))
     }
 
     /// `None` if the step does not wait for this limit.
@@ -304,15 +323,20 @@ impl Run {
         steps.filter_map(move |(_, step, _)| Some((self.queue_place(step, limit)?, step)))
     }
 
-    /// The limits for which steps wait, with the place of each step, and since when it waits.
+    /// The limits for which steps and undos wait, with the place of each, and since when it waits.
     pub fn limit_waits(&self) -> impl Iterator<Item = (&LimitName, QueuePlace, Timestamp)> {
-        self.steps_at_limits().flat_map(|(_, step, arrival)| {
+        let steps = self.steps_at_limits().flat_map(|(_, step, arrival)| {
             let places = self.queue_places(step, arrival);
             places.map(move |(limit, place)| (limit, place, arrival.since))
-        })
+        });
+        let undo = self.undo_at_limits().into_iter();
+        steps.chain(undo.flat_map(|(undo, place, since)| {
+            let limits = undo.limit_names().iter();
+            limits.map(move |limit| (limit, place, since))
+        }))
     }
 
-    /// The steps that wait for limits, as the queue of each limit has them.
+    /// The steps and undos that wait for limits, as the queue of each limit has them.
     pub fn limit_waiters(&self) -> Vec<(LimitName, QueuePlace, LimitWaiter)> {
         let mut waiters = Vec::new();
         let is_interrupted = self.is_drive_interrupted();
@@ -326,6 +350,21 @@ impl Run {
                     since: arrival.since,
                     called_at: step.scheduled_since(),
                     pool: (!must_wait).then(|| Arc::new(self.worker_pool(step))),
+                    other_limits: other_limits.cloned().collect(),
+                };
+                waiters.push((limit.clone(), place, waiter));
+            }
+        }
+        if let Some((undo, place, since)) = self.undo_at_limits() {
+            let attempts = undo.attempts.as_ref().filter(|_| undo.is_called());
+            for limit in undo.limit_names() {
+                let other_limits = undo.limit_names().iter().filter(|other| *other != limit);
+                let waiter = LimitWaiter {
+                    work: Work::Undo(self.id.clone(), undo.operation),
+                    tenant: None,
+                    since,
+                    called_at: attempts.and_then(|attempts| attempts.state.since()),
+                    pool: Some(Arc::new(self.pool_of_undo(undo))),
                     other_limits: other_limits.cloned().collect(),
                 };
                 waiters.push((limit.clone(), place, waiter));

@@ -1,12 +1,21 @@
 //! Commands about limits, and the names of the limits that steps use.
 
 use holdfast_scheduler::{
-    entry::{AdmitWaiters, LeaderCommand},
+    entry::{AdmitWaiters, LeaderCommand, LimitSpec},
     ids::LimitName,
     rows::Key,
 };
 
 use super::{Generator, limit_name};
+
+/// Workers declare different numbers for a limit that no step names. The invariants of the rows check which of them apply.
+pub(super) fn declared_by(process: &str) -> (LimitName, LimitSpec) {
+    let spec = LimitSpec {
+        concurrency: Some(1 + process.bytes().map(u32::from).sum::<u32>() % 3),
+        ..LimitSpec::default()
+    };
+    (limit_name("declared"), spec)
+}
 
 impl Generator {
     pub(super) fn admit(&mut self) -> LeaderCommand {

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, VecDeque};
 
 use holdfast_scheduler::{
     entry::{ClientCommand, LimitSpec, RunAction},
-    ids::{Fence, LimitName, OperationNo, SessionId},
+    ids::{Fence, LimitName, SessionId},
     rows::{Key, Row},
     time::Timestamp,
-    values::run::Run,
+    values::run::{LeaseTarget, Run},
 };
 
 use super::{
@@ -63,19 +63,6 @@ impl InvariantChecker {
         Some(setting.unwrap_or_default())
     }
 
-    /// A worker sets only limits that have no setting yet.
-    pub(super) fn set_limit_of_worker(
-        &mut self,
-        name: &LimitName,
-        spec: LimitSpec,
-        is_order_unknown: bool,
-    ) {
-        let limit = self.limits.get(name);
-        if limit.is_none_or(|limit| limit.spec.is_none()) {
-            self.set_limit(name, spec, is_order_unknown);
-        }
-    }
-
     pub(super) fn update_limit(&mut self, name: &LimitName, write: &Write) {
         let limit = self.limits.entry(name.clone()).or_default();
         let until = match &write.after {
@@ -114,11 +101,9 @@ impl InvariantChecker {
             limit.stopping.retain(is_running);
         }
         if let Some(run) = terminated_run(entry) {
-            for (_, step) in run.steps().filter(|(_, step)| step.admitted) {
-                let Some(lease) = step.attempts.lease() else {
-                    continue;
-                };
-                for name in &step.limits {
+            for (target, lease) in run.leases_by_target() {
+                let admitted = admitted_work(Some(run));
+                for name in admitted.get(&target).copied().unwrap_or_default() {
                     if self
                         .setting_of(name)
                         .is_some_and(|spec| spec.concurrency.is_some())
@@ -131,14 +116,14 @@ impl InvariantChecker {
         }
     }
 
-    /// Checks the steps that limits have admitted between two states of a run.
+    /// Checks the steps and undos that limits have admitted between two states of a run.
     pub(super) fn check_admissions(
         &mut self,
         before: Option<&Run>,
         after: Option<&Run>,
         entry: &Observation<'_>,
     ) -> Result<(), Violation> {
-        let (old, new) = (admitted_steps(before), admitted_steps(after));
+        let (old, new) = (admitted_work(before), admitted_work(after));
         for (operation, limits) in &old {
             if !new.contains_key(operation) {
                 for name in *limits {
@@ -184,12 +169,16 @@ fn terminated_run<'a>(entry: &Observation<'a>) -> Option<&'a Run> {
         })
 }
 
-/// The steps that count at limits, with the names of these limits.
-fn admitted_steps(run: Option<&Run>) -> BTreeMap<OperationNo, &[LimitName]> {
+/// The steps and undos that count at limits, with the names of these limits.
+fn admitted_work(run: Option<&Run>) -> BTreeMap<LeaseTarget, &[LimitName]> {
     let mut admitted = BTreeMap::new();
     if let Some(run) = run {
         let steps = run.steps().filter(|(_, step)| step.admitted);
-        admitted.extend(steps.map(|(operation, step)| (operation, step.limits.as_slice())));
+        admitted.extend(
+            steps.map(|(operation, step)| (LeaseTarget::Step(operation), step.limits.as_slice())),
+        );
+        let undos = run.undos.iter().filter(|undo| undo.is_admitted());
+        admitted.extend(undos.map(|undo| (LeaseTarget::Undo(undo.operation), undo.limit_names())));
     }
     admitted
 }

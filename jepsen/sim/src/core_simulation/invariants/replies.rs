@@ -179,9 +179,6 @@ impl InvariantChecker {
                 if attach.session.is_none() {
                     self.check_new_session(*session)?;
                 }
-                for (name, spec) in &attach.limits {
-                    self.set_limit_of_worker(name, *spec, entry.commands().len() > 1);
-                }
             }
             _ => {}
         }
