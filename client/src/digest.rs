@@ -87,12 +87,7 @@ pub(crate) fn encode<T: Serialize>(value: &T) -> Result<Encoded, serde_json::Err
 pub(crate) fn encode_argument<T: Serialize>(value: &T) -> Result<Encoded, serde_json::Error> {
     let (Text { json, loss }, notes) = write(value)?;
     let written = if notes.has_f32 {
-        let mut widened = Vec::with_capacity(json.len());
-        value.serialize(&mut serde_json::Serializer::with_formatter(
-            &mut widened,
-            Widened,
-        ))?;
-        Bytes::from(widened)
+        widened(value)?
     } else {
         json.clone()
     };
@@ -112,6 +107,15 @@ pub(crate) fn encode_argument<T: Serialize>(value: &T) -> Result<Encoded, serde_
         loss,
         has_raw_json: notes.has_raw_json,
     })
+}
+
+/// The JSON of a value with the numbers from which its digests are computed.
+pub(crate) fn widened<T: Serialize>(value: &T) -> Result<Bytes, serde_json::Error> {
+    let mut json = Vec::with_capacity(128);
+    value.serialize(&mut serde_json::Serializer::with_formatter(
+        &mut json, Widened,
+    ))?;
+    Ok(json.into())
 }
 
 /// The JSON over which released workers compute their digests. They write a `Value`, which has sorted keys, and numbers

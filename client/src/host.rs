@@ -72,8 +72,9 @@ use values::With;
 
 /// The versions of the protocol that this host speaks.
 const PROTOCOLS: [u32; 2] = [1, 2];
-const FEATURES: [Feature; 5] = [
+const FEATURES: [Feature; 6] = [
     Feature::LookAhead,
+    Feature::Reread,
     Feature::ShuttingDown,
     Feature::Watchdog,
     Feature::Overdue,
@@ -116,6 +117,8 @@ pub(crate) struct BlamedRun {
 pub(crate) enum Feature {
     /// A turn of a replay also has the events that probably follow.
     LookAhead,
+    /// A replay asks the guest about an input that differs from the recorded one.
+    Reread,
     /// Each attempt learns when its worker begins to shut down.
     ShuttingDown,
     /// The guest may open a second channel, which gets pings and the calls about leases.

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 
-use holdfast_proto::{HIDDEN_TOKEN, v1};
+use holdfast_proto::{HIDDEN_TOKEN, names, v1};
 use twox_hash::XxHash3_64;
 
 use crate::digest::Encoded;
@@ -65,12 +65,33 @@ pub(crate) struct RecordedIntent {
     pub(crate) kind: &'static str,
     /// The recorded value of `cx.now()` and similar calls, the token of a wait, or the id of a child run.
     pub(crate) value: Option<bytes::Bytes>,
-    /// The input of a step or a child run, until the replayed function has requested it.
+    /// The input of a step, a child run or the first item of a map, until the replayed function has requested it.
     pub(crate) input: bytes::Bytes,
+    pub(crate) target: Option<Target>,
     /// What callers have got from a reply or a view, until the replayed function has requested it.
     pub(crate) shown: Option<Shown>,
     /// Whether the replayed function has requested this operation.
     pub(crate) is_matched: bool,
+}
+
+/// What the digest of a request stands for besides its input.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Target {
+    /// The digest of the ID of the receiver.
+    run: u64,
+    is_awaited: bool,
+}
+
+impl Target {
+    pub(crate) fn of(kind: &v1::intent::Kind) -> Option<Self> {
+        let v1::intent::Kind::Step(step) = kind else {
+            return None;
+        };
+        step.request.as_ref().map(|target| Self {
+            run: XxHash3_64::oneshot(names::normalize(&target.run_id).as_bytes()),
+            is_awaited: target.send_after_ms.is_none(),
+        })
+    }
 }
 
 /// What a function has shown to its callers.
@@ -368,6 +389,7 @@ impl Journal {
             kind: kind_name(&kind),
             value,
             input: input_of(&kind),
+            target: Target::of(&kind),
             shown: Shown::of(&kind),
             is_matched: false,
         };
@@ -478,10 +500,13 @@ pub(crate) fn withdraws_dropped(intent: &v1::Intent) -> bool {
     !withdrawn.operations.is_empty() && key.is_some_and(|key| key.name == CLOSED_BY_DROP)
 }
 
-/// The input of a step or a child run. Empty for all other operations.
+/// The input of a step, a child run or the first item of a map. Empty for all other operations.
 pub(crate) fn input_of(kind: &v1::intent::Kind) -> bytes::Bytes {
     match kind {
-        v1::intent::Kind::Step(step) => step.input.clone(),
+        v1::intent::Kind::Step(step)
+        | v1::intent::Kind::Map(v1::MapIntent {
+            step: Some(step), ..
+        }) => step.input.clone(),
         v1::intent::Kind::Child(child) => child.input.clone(),
         _ => bytes::Bytes::new(),
     }

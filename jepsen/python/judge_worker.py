@@ -4,7 +4,7 @@ import asyncio
 import json
 import os
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, ClassVar, Self
 
 import holdfast as hf
 
@@ -21,6 +21,15 @@ class Job:
     label: int
     stamp: str
     script: list[Op]
+    has_note: ClassVar[bool] = False
+    """Whether the deployed type has the field `note`, which always has its default."""
+
+    def to_json(self) -> dict[str, Any]:
+        return {**vars(self), "note": ""} if self.has_note else dict(vars(self))
+
+    @classmethod
+    def from_json(cls, fields: dict[str, Any]) -> Self:
+        return cls(fields["label"], fields["stamp"], fields["script"])
 
 
 @dataclass
@@ -136,6 +145,10 @@ class Interpreter:
     is_odd: bool = False
     has_bug: bool = False
     reply_bytes: int = 0
+
+    def __post_init__(self) -> None:
+        with self.cx.unchecked():
+            Job.has_note = os.path.exists(os.environ["NOTE_FILE"])
 
     async def run(self, script: list[Op]) -> None:
         for op in script:

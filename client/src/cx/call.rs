@@ -14,7 +14,8 @@ use futures::FutureExt;
 use holdfast_proto::v1::{self, intent, outcome};
 
 use super::{
-    certainty, operation::Operation, retry::Retry, state::WorkflowState, step_body::StepBody,
+    certainty, changed_input::InputType, operation::Operation, retry::Retry, state::WorkflowState,
+    step_body::StepBody,
 };
 use crate::{
     debug::show_fields,
@@ -93,6 +94,7 @@ impl<I: Data, O: Data> Call<I, O> {
         };
         let mut operation = Operation::with_key(state, key, intent::Kind::Step(step));
         operation.digests = digests;
+        operation.input_type = Some(InputType::of::<I>());
         operation.step_body = step_body;
         let call = Self {
             operation,

@@ -15,7 +15,9 @@ use holdfast_proto::{
 };
 use twox_hash::XxHash3_64;
 
-use super::{operation::Operation, retry::Retry, state::WorkflowState, timer};
+use super::{
+    changed_input::InputType, operation::Operation, retry::Retry, state::WorkflowState, timer,
+};
 use crate::{
     debug::show_fields,
     digest,
@@ -84,6 +86,7 @@ impl<O: Data> Child<O> {
         };
         let mut operation = Operation::with_key(state, key, intent::Kind::Child(child));
         operation.digests = digests;
+        operation.input_type = Some(InputType::of::<I>());
         let run = NewRun::new(operation, id);
         let types = PhantomData;
         Self { run, types }
@@ -136,15 +139,8 @@ impl<O: Data> Child<O> {
             "the function gets the last failure of a child run; remove `then` from its retry policy"
         );
         let (mut run, mut first_failure_ms) = (self.run, None);
-        let Operation {
-            state,
-            key,
-            kind,
-            digests,
-            ..
-        } = &run.operation;
-        let (state, kind, digests) = (Rc::clone(state), kind.clone(), *digests);
-        let kind = kind.expect("set the retry policy of a child before you await it");
+        let (kind, digests) = run.as_recorded();
+        let (state, key) = (Rc::clone(&run.operation.state), &run.operation.key);
         // The further operations have names of their own, so that they do not depend on the order in which several
         // children fail.
         let (name, first_id) = (format!("{}#{}", key.name, key.occurrence), run.id.clone());
@@ -211,6 +207,20 @@ impl NewRun {
         run.set_id(recorded.clone().unwrap_or(id));
         run.is_recorded = recorded.is_some();
         run
+    }
+
+    /// The child with the input that the journal has. All attempts get this one, also if its type has changed since.
+    fn as_recorded(&self) -> (intent::Kind, Digests) {
+        let Operation { state, key, .. } = &self.operation;
+        let kind = self.operation.kind.clone();
+        let mut kind = kind.expect("set the retry policy of a child before you await it");
+        match (&mut kind, state.inner.borrow().journal.intents.get(key)) {
+            (intent::Kind::Child(child), Some(recorded)) => {
+                child.input = recorded.input.clone();
+                (kind, recorded.digest.into())
+            }
+            _ => (kind, self.operation.digests),
+        }
     }
 
     fn change(&mut self, change: impl FnOnce(&mut v1::ChildIntent)) {

@@ -12,6 +12,7 @@ mod messages;
 mod operations;
 mod receive;
 mod remote;
+mod reread;
 mod wait;
 
 use std::{
@@ -29,6 +30,7 @@ use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 
 use super::{
+    changed_input::ChangedInput,
     race::{self, Branch},
     receive::OpenReceive,
     state::{GuestState, WorkflowState},
@@ -86,6 +88,8 @@ struct Function {
     known_operations: usize,
     /// None: the replay is over, or it does not look ahead.
     look_ahead: Option<LookAhead>,
+    /// The inputs that differ from the journal, with the numbers of their operations, until the guest was asked.
+    changed_inputs: VecDeque<(u64, ChangedInput)>,
 }
 
 struct WakeOperation(u64, Arc<Mutex<BTreeSet<u64>>>);
@@ -181,6 +185,7 @@ impl Function {
             knows_cancel: false,
             known_operations: 0,
             look_ahead,
+            changed_inputs: VecDeque::new(),
         }
     }
 
@@ -190,23 +195,40 @@ impl Function {
                 self.state.note_event(); // the guest measures the time of its code itself
                 let performed = catch_unwind(AssertUnwindSafe(|| self.perform(op, &action)));
                 match performed {
-                    Ok(None) => self.note_misfit(at),
-
+                    Ok(None) => {
+                        self.note_changed_inputs(op);
+                        self.settle_changed_inputs().await;
+                        self.note_misfit(at);
+                    }
                     Ok(Some(End::Folded)) => std::future::pending().await,
                     Ok(Some(end)) => return Ok(end),
                     Err(panic) => break_with(format!("{} ({at})", panic_text(&*panic))),
                 }
             }
-            event = poll_fn(|_| self.poll_event_or_end_replay()).await?;
+            event = self.next_event().await?;
         }
     }
 
-    fn poll_event_or_end_replay(&mut self) -> Poll<Result<Event, WrongGuess>> {
+    async fn next_event(&mut self) -> Result<Event, WrongGuess> {
+        loop {
+            let event = poll_fn(|_| self.poll_event_or_end_replay()).await?;
+            self.settle_changed_inputs().await;
+            if let Some(event) = event {
+                return Ok(event);
+            }
+        }
+    }
+
+    /// Returns `None` if an operation has gone on by itself, and the guest has to be asked about an input.
+    fn poll_event_or_end_replay(&mut self) -> Poll<Result<Option<Event>, WrongGuess>> {
         let event = self.poll_event();
+        if event.is_pending() && !self.changed_inputs.is_empty() {
+            return Poll::Ready(Ok(None));
+        }
         if event.is_pending() && self.state.inner.borrow().journal.events.is_empty() {
             self.look_ahead.take().map_or(Ok(()), LookAhead::end)?;
         }
-        event.map(Ok)
+        event.map(|event| Ok(Some(event)))
     }
 
     /// Shows the guest an event, unless it has played that turn already, and returns what the function requests then.
@@ -235,14 +257,19 @@ impl Function {
         if let Some(blamed) = blamed.filter(|blamed| blamed.run == self.state.run) {
             break_with(blamed.message.clone());
         }
-        let (state, (answer, answered)) = (Rc::clone(&self.state), mpsc::channel());
-        let (turn, pipe) = (self.turn_with(event, ahead), &self.remote.host.pipe);
+        let turn = self.turn_with(event, ahead);
+        self.call(&turn).await
+    }
+
+    async fn call<T: DeserializeOwned>(&self, call: &ToGuest<'_>) -> T {
+        let (state, pipe) = (&self.state, &self.remote.host.pipe);
+        let (answer, answered) = mpsc::channel();
         let wake_driver = state.wake_driver.clone();
         let on_answer = move |requests| {
             drop(answer.send(requests)); // the driver may have dropped the function
             wake_driver.inspect(|wake| wake());
         };
-        state.convert(|| pipe.call(pipe.new_id(), &turn, on_answer));
+        state.convert(|| pipe.call(pipe.new_id(), call, on_answer));
         let poll_answer = |_: &mut Context<'_>| {
             let answer = match state.wake_driver {
                 Some(_) => answered.try_recv().ok(),
@@ -415,6 +442,7 @@ impl Function {
     fn poll(&mut self, op: u64) -> Option<Event> {
         let (operation, waker) = self.open.get_mut(&op)?;
         let polled = operation.as_mut().poll(&mut Context::from_waker(waker));
+        self.note_changed_inputs(op);
         let Poll::Ready((outcome, wait)) = polled else {
             return None;
         };

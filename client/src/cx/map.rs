@@ -19,7 +19,9 @@ use holdfast_proto::v1::{self, intent, outcome};
 use self::item_steps::ItemSteps;
 use super::{
     call::{failure_of, read_output},
-    certainty, in_flight,
+    certainty,
+    changed_input::InputType,
+    in_flight,
     map_items::MapItems,
     operation::Operation,
     retry::Retry,
@@ -138,6 +140,7 @@ impl<I: Data, O: Data> MapCall<I, O> {
         };
         let mut operation = Operation::with_key(state, key, intent::Kind::Map(map));
         operation.digests = digests;
+        operation.input_type = Some(InputType::of::<I>());
         Self {
             operation,
             inputs,

@@ -8,6 +8,7 @@ mod branches;
 pub(crate) mod builtin_steps;
 mod call;
 mod certainty;
+mod changed_input;
 mod child;
 pub(crate) mod entity;
 #[cfg(feature = "host")]

@@ -12,7 +12,9 @@ use std::{
 use holdfast_proto::v1::{self, intent};
 use twox_hash::XxHash3_64;
 
-use super::{Call, Cx, WorkflowState, operation::Operation, refused_names};
+use super::{
+    Call, Cx, WorkflowState, changed_input::InputType, operation::Operation, refused_names,
+};
 use crate::{
     Data, Handler, Request, StepFailed, Workflow, debug::show_fields, digest, journal::Digests,
     notice, protocol, time::millis,
@@ -201,6 +203,7 @@ impl<S, I: Data, O: Data> RequestCall<S, I, O> {
         };
         let mut operation = Operation::new(state, &name, intent::Kind::Step(step));
         operation.digests = Digests::joined(&digests);
+        operation.input_type = Some(InputType::of::<I>());
         Self {
             call: Call::of(operation),
             has_own_timeout: false,
@@ -266,21 +269,22 @@ impl<S, I: Data, O: Data> RequestCall<S, I, O> {
             step.request.get_or_insert_default().send_after_ms = Some(millis(delay));
         });
         let mut operation = request.call.operation;
-        let kind = operation
-            .kind
-            .take()
-            .expect("the request has not been awaited");
-        if let Some(why) = refused_names::refusal(&kind) {
+        let kind = operation.kind.as_ref();
+        let kind = kind.expect("the request has not been awaited");
+        if let Some(why) = refused_names::refusal(kind) {
             panic!("{why}");
         }
-        let state = &operation.state;
-        let in_handler = state.has_handlers();
-        match kind {
-            intent::Kind::Step(step) if in_handler => {
+        let state = Rc::clone(&operation.state);
+        match operation.kind.take_if(|_| state.has_handlers()) {
+            Some(intent::Kind::Step(step)) => {
                 state.with_handler("send", |handler| handler.sends.push(step));
             }
-            // A replay must notice code that awaits what was only sent.
-            kind => _ = state.entry_of(&operation.key, Digests::joined(&[operation.digests]), kind),
+            _ => {
+                // A replay must notice code that awaits what was only sent.
+                operation.digests = Digests::joined(&[operation.digests]);
+                operation.entry();
+                operation.entry = None; // nothing awaits it, so its drop withdraws nothing
+            }
         }
     }
 }

@@ -38,7 +38,8 @@ pub(super) use self::{
     operations::WaitKind,
 };
 use super::{
-    payloads::has_hidden_token, race::Races, step_body::FindStepBody, withdrawal::Cleanups,
+    changed_input::ChangedInput, payloads::has_hidden_token, race::Races, step_body::FindStepBody,
+    withdrawal::Cleanups,
 };
 use crate::{
     codec::Payloads,
@@ -99,6 +100,8 @@ pub(crate) struct GuestState {
     pub(super) traceback: String,
     /// Whether the function is broken because of I/O that the guest could not prevent.
     pub(crate) has_had_effect: bool,
+    /// The inputs about which the guest has to be asked before its function continues.
+    pub(super) changed_inputs: Vec<ChangedInput>,
 }
 
 /// What the node has said about the run in its last drive.

@@ -6,6 +6,7 @@ mod answers;
 mod branches;
 mod builtin_steps;
 mod calls;
+mod changed_inputs;
 mod children;
 mod crashes;
 mod details;

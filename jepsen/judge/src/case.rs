@@ -55,6 +55,8 @@ pub enum Event {
     /// Deploys the version of the entity in which `bug` and `bad_reply` strike.
     DeployBug,
     RollBack,
+    /// Restarts the worker with a type of `Job` that has the field `note`, or that has lost it again.
+    ChangeType,
     Cancel(Label),
     Terminate(Label),
     TerminateEntity(String),
@@ -134,6 +136,14 @@ pub struct Job {
     pub label: Label,
     pub stamp: String,
     pub script: Vec<Op>,
+    /// Stands for a new field with a default. Code from before its deploy does not write it.
+    #[serde(default = "default_note", skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
+}
+
+#[expect(clippy::unnecessary_wraps, reason = "it is the value of the field")]
+pub fn default_note() -> Option<String> {
+    Some("no note".to_owned())
 }
 
 impl Op {
@@ -192,6 +202,11 @@ impl Case {
 
     pub fn ops(&self) -> impl Iterator<Item = &Op> {
         self.roots().flat_map(Op::all)
+    }
+
+    pub fn changes_type(&self) -> bool {
+        let mut history = self.history.iter();
+        history.any(|moment| moment.event == Event::ChangeType)
     }
 
     /// The operations from a root down to the one with this label.

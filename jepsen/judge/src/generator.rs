@@ -95,6 +95,7 @@ pub fn generate(seed: u64) -> Case {
     }
     generator.add_faults(&mut case);
     generator.add_events(&mut case);
+    generator.add_changes_of_type(&mut case);
     case
 }
 
@@ -287,6 +288,14 @@ impl Generator {
             if let Some(fault) = self.pick(&faults).filter(|_| self.dice.random_bool(0.3)) {
                 case.faults.insert(label, fault);
             }
+        }
+    }
+
+    fn add_changes_of_type(&mut self, case: &mut Case) {
+        for _ in 0..self.pick(&[0, 0, 0, 0, 1, 1, 2]).unwrap_or_default() {
+            let position = self.dice.random_range(1..=case.history.len());
+            let moment = self.moment(Event::ChangeType);
+            case.history.insert(position, moment);
         }
     }
 

@@ -4,6 +4,7 @@
 
 use std::{
     cell::{Cell, RefCell},
+    sync::Arc,
     time::Duration,
 };
 
@@ -17,7 +18,8 @@ use serde_json::Value;
 
 use crate::{
     bank::{self, Answer, Bank, Verb},
-    case::{Flag, Job, Kind, Label, Op},
+    case::{Flag, Job, Kind, Label, Op, default_note},
+    job_type::JobType,
 };
 
 /// The labels of the operations whose success a program has seen. Those that it has then undone are negative.
@@ -57,7 +59,9 @@ pub struct Booking {
     pub receipts: Receipts,
 }
 
-pub fn worker(client: &Client, bank: Bank) -> Worker {
+pub fn worker(client: &Client, bank: Bank, job_type: &Arc<JobType>) -> Worker {
+    let deployed = Arc::clone(job_type);
+    let program = move |cx, job| program(Interpreter::new(cx, &deployed), job);
     let mut worker = Worker::new(client, "judge")
         .app(bank)
         .workflow(PROGRAM, program)
@@ -67,8 +71,10 @@ pub fn worker(client: &Client, bank: Bank) -> Worker {
         .step(FIND, find)
         .step(STAND, stand);
     for version in [FIRST_VERSION, VERSION_WITH_BUG, FIXED_VERSION] {
-        let book =
-            async move |account: &mut Account, cx, job| book(account, cx, job, version).await;
+        let deployed = Arc::clone(job_type);
+        let book = async move |account: &mut Account, cx, job| {
+            book(account, Interpreter::new(cx, &deployed), job, version).await
+        };
         worker = worker.entity(ACCOUNT.version(version).on(BOOK, book).on(UNBOOK, unbook));
     }
     worker
@@ -113,9 +119,9 @@ async fn stand(cx: StepCx, _: u32) -> StepResult<()> {
     Ok(())
 }
 
-async fn program(cx: Cx, job: Job) -> Result<Receipts, Fail> {
+async fn program(interpreter: Interpreter, job: Job) -> Result<Receipts, Fail> {
+    let cx = &interpreter.cx;
     let (first, receipts): (usize, Receipts) = cx.folded().unwrap_or_default();
-    let interpreter = Interpreter::new(cx.clone());
     interpreter.receipts.replace(receipts);
     for (position, op) in job.script.iter().enumerate().skip(first) {
         if op.op == Kind::Fold {
@@ -126,11 +132,16 @@ async fn program(cx: Cx, job: Job) -> Result<Receipts, Fail> {
     Ok(interpreter.receipts.take())
 }
 
-async fn book(account: &mut Account, cx: Cx, job: Job, version: u32) -> Result<String, Fail> {
+async fn book(
+    account: &mut Account,
+    interpreter: Interpreter,
+    job: Job,
+    version: u32,
+) -> Result<String, Fail> {
     let interpreter = Interpreter {
         is_odd: account.bookings.len() % 2 == 1,
         has_bug: version == VERSION_WITH_BUG,
-        ..Interpreter::new(cx)
+        ..interpreter
     };
     interpreter.run(&job.script).await?;
     account.bookings.push(Booking {
@@ -152,16 +163,18 @@ struct Interpreter {
     cx: Cx,
     is_odd: bool,
     has_bug: bool,
+    has_note: bool,
     receipts: RefCell<Receipts>,
     reply_bytes: Cell<usize>,
 }
 
 impl Interpreter {
-    fn new(cx: Cx) -> Self {
+    fn new(cx: Cx, job_type: &JobType) -> Self {
         Self {
             cx,
             is_odd: false,
             has_bug: false,
+            has_note: job_type.has_note(),
             receipts: RefCell::default(),
             reply_bytes: Cell::new(0),
         }
@@ -224,6 +237,7 @@ impl Interpreter {
             label: op.label,
             stamp: stamp.unwrap_or_default(),
             script: op.script().to_vec(),
+            note: default_note().filter(|_| self.has_note),
         }
     }
 

@@ -35,7 +35,7 @@ pub enum Law {
     Seen,
     /// After the fix and the advised commands, only decisions and time limits remain as failures.
     Heals,
-    /// Crashes and passing errors change neither ledger nor receipts.
+    /// Crashes, passing errors and harmless changes of types change neither ledger nor receipts.
     Crash,
 }
 
@@ -164,7 +164,7 @@ pub(crate) fn without_crashes(case: &Case) -> Option<Case> {
     calm.history.retain(|moment| {
         !matches!(
             moment.event,
-            Event::Crash | Event::CrashBefore(_) | Event::CrashAfter(_)
+            Event::Crash | Event::CrashBefore(_) | Event::CrashAfter(_) | Event::ChangeType
         )
     });
     let has = |kind| case.ops().any(|op| op.op == kind);
@@ -310,8 +310,9 @@ impl<'a> Court<'a> {
             let mut inner_children = path[position + 1..]
                 .iter()
                 .take_while(|op| op.op != Kind::Pay);
+            let has_other_input = |op: &Op| op.has(Flag::Stamp) || self.case.changes_type();
             let is_named = first_call.is_some_and(|call| call.has(Flag::KeyName))
-                && !inner_children.any(|op| op.op == Kind::Child && op.has(Flag::Stamp));
+                && !inner_children.any(|op| op.op == Kind::Child && has_other_input(op));
             // The receiver of a refused request reports what its handler has left.
             let is_warned = self.evidence.is_reported("STARTED_AGAIN")
                 || first_call.is_some_and(|call| {

@@ -9,6 +9,7 @@ pub mod case;
 mod evidence;
 pub mod generator;
 mod interpreter;
+mod job_type;
 pub mod laws;
 mod operator;
 mod play;

@@ -46,6 +46,7 @@ pub(crate) struct Play<'a> {
 pub(crate) async fn play(theatre: &mut Theatre, case: &Case, is_traced: bool) -> Evidence {
     theatre.plays += 1;
     theatre.bank.open_for(case);
+    theatre.job_type.reset();
     let mut play = Play {
         theatre,
         case,
@@ -148,6 +149,10 @@ impl Play<'_> {
             Event::CrashAfter(commit) => stage.crash_after(*commit),
             Event::DeployBug => self.deploy(VERSION_WITH_BUG),
             Event::RollBack => self.deploy(FIRST_VERSION),
+            Event::ChangeType => {
+                self.theatre.job_type.change()?;
+                stage.crash();
+            }
             Event::Cancel(label) => may_be_refused(self.root(*label).cancel("").await)?,
             Event::Terminate(label) => may_be_refused(self.root(*label).terminate("a test").await)?,
             Event::TerminateEntity(name) => {
@@ -186,6 +191,7 @@ impl Play<'_> {
             label: op.label,
             stamp: String::new(),
             script: op.script().to_vec(),
+            note: None,
         };
         if op.op == Kind::Start {
             client.start(PROGRAM, self.root(op.label).id(), job).await?;

@@ -6,6 +6,7 @@ use std::{
     env,
     path::Path,
     process::Stdio,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -21,7 +22,7 @@ use tokio::{
     task::JoinSet,
 };
 
-use crate::{bank::Bank, interpreter};
+use crate::{bank::Bank, interpreter, job_type::JobType};
 
 const CONNECTS_WITHIN: Duration = Duration::from_secs(60);
 
@@ -45,6 +46,7 @@ pub(crate) struct Theatre {
     pub stage: Stage,
     pub client: Client,
     pub bank: Bank,
+    pub job_type: Arc<JobType>,
     pub plays: u32,
     /// They end when they are dropped.
     _guest: Option<(Child, JoinSet<()>)>,
@@ -54,20 +56,24 @@ impl Theatre {
     pub async fn open(setup: Setup) -> Result<Self> {
         let (cluster, stage) = Stage::create(setup.level);
         let (client, bank) = (cluster.client(), Bank::new(stage.clone()));
+        let job_type = Arc::new(JobType::without_note());
         let guest = match setup.language {
             Language::Rust => {
-                let worker = interpreter::worker(&client, bank.clone());
+                let worker = interpreter::worker(&client, bank.clone(), &job_type);
                 cluster.spawn(worker).await;
                 None
             }
-            Language::Python => Some(start_guest("python", &stage, &bank).await?),
-            Language::Typescript => Some(start_guest("typescript", &stage, &bank).await?),
+            Language::Python => Some(start_guest("python", &stage, &bank, &job_type).await?),
+            Language::Typescript => {
+                Some(start_guest("typescript", &stage, &bank, &job_type).await?)
+            }
         };
         Ok(Self {
             cluster,
             stage,
             client,
             bank,
+            job_type,
             plays: 0,
             _guest: guest,
         })
@@ -75,7 +81,12 @@ impl Theatre {
 }
 
 /// The worker reaches the cluster and the bank through two ports.
-async fn start_guest(language: &str, stage: &Stage, bank: &Bank) -> Result<(Child, JoinSet<()>)> {
+async fn start_guest(
+    language: &str,
+    stage: &Stage,
+    bank: &Bank,
+    job_type: &JobType,
+) -> Result<(Child, JoinSet<()>)> {
     let cluster_port = TcpListener::bind("127.0.0.1:0").await?;
     let bank_port = TcpListener::bind("127.0.0.1:0").await?;
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("start-guest");
@@ -84,6 +95,7 @@ async fn start_guest(language: &str, stage: &Stage, bank: &Bank) -> Result<(Chil
         .arg(language)
         .env("HOLDFAST_ENDPOINTS", cluster_port.local_addr()?.to_string())
         .env("BANK_PORT", bank_port.local_addr()?.port().to_string())
+        .env("NOTE_FILE", job_type.file())
         .stdin(Stdio::null())
         .stderr(if has_log {
             Stdio::inherit()

@@ -2,7 +2,6 @@
 
 import asyncio
 from dataclasses import dataclass
-from typing import Self
 
 import holdfast as hf
 
@@ -53,15 +52,6 @@ async def news(cx: hf.Cx, readers: list[str]) -> None:
 class Purchase:
     item: str
     currency: str = "EUR"  # This field is new. Purchases from before have none, and are paid in euros.
-
-    def to_json(self) -> dict[str, str]:
-        if self.currency == "EUR":
-            return {"item": self.item}
-        return {"item": self.item, "currency": self.currency}
-
-    @classmethod
-    def from_json(cls, fields: dict[str, str]) -> Self:
-        return cls(**fields)
 
 
 @hf.step(name="pay")

@@ -1,7 +1,6 @@
 """Tests of `deploy_guide.py`. A real node records and exports the runs of the code from before a change."""
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -48,13 +47,7 @@ def test_a_patched_change_fits_a_run_from_before(node: Node) -> None:
     replay(export_a_run(node, before, mail, ["ada"]), deploy_guide)
 
 
-@dataclass
-class WithDefaultOnly:
-    item: str
-    currency: str = "EUR"
-
-
-def test_a_new_field_fits_a_run_from_before_only_if_its_default_is_not_written(node: Node) -> None:
+def test_a_new_field_with_a_default_fits_a_run_from_before(node: Node) -> None:
     @hf.step(name="pay-purchase")
     def pay(purchase: Any) -> str:
         return "chair paid in EUR"
@@ -63,14 +56,7 @@ def test_a_new_field_fits_a_run_from_before_only_if_its_default_is_not_written(n
     async def before(cx: hf.Cx, purchase: dict[str, str]) -> str:
         return await cx.step(pay, purchase)
 
-    @hf.workflow(name="purchase", version=2)
-    async def with_default_only(cx: hf.Cx, purchase: WithDefaultOnly) -> str:
-        return await cx.step(pay, vars(purchase))
-
-    exported = export_a_run(node, before, pay, {"item": "chair"})
-    replay(exported, deploy_guide)
-    with pytest.raises(AssertionError, match="different input"):
-        replay(exported, with_default_only, pay)
+    replay(export_a_run(node, before, pay, {"item": "chair"}), deploy_guide)
 
 
 def test_the_second_version_takes_another_type(holdfast: Cluster) -> None:

@@ -291,7 +291,7 @@ class Failure(TypedDict):
     # The id of a child run.
     run: str | None
 
-Feature: TypeAlias = Literal["look_ahead", "shutting_down", "watchdog", "overdue", "processes"]
+Feature: TypeAlias = Literal["look_ahead", "reread", "shutting_down", "watchdog", "overdue", "processes"]
 
 class Filter(TypedDict):
     attributes: NotRequired[dict[str, Attribute]]
@@ -414,6 +414,8 @@ class HostCall(TypedDict):
     step: NotRequired[HostCallStep]
     turn: NotRequired[HostCallTurn]
     drop: NotRequired[HostCallDrop]
+    # The answer has the inputs as the type of this operation reads and writes them, or is `null`.
+    reread: NotRequired[HostCallReread]
 
 class HostCallCodec(TypedDict):
     # The payload in base64.
@@ -438,6 +440,11 @@ class HostCallRegistered(TypedDict):
 class HostCallRenew(TypedDict):
     attempt: int
     lease_end_ms: int
+
+class HostCallReread(TypedDict):
+    function: int
+    inputs: list[Payload]
+    op: int
 
 class HostCallShuttingDown(TypedDict):
     attempt: int

@@ -48,6 +48,7 @@ class Guest:
         pipe.before_read = self._start_work
         pipe.handlers.update(
             turn=self._on_turn,
+            reread=self._on_reread,
             drop=self._on_drop,
             step=self._on_step,
             renew=self._on_renew,
@@ -99,6 +100,10 @@ class Guest:
         else:
             main = partial(execute, workflow=registry.workflows[name, start["version"]], local_steps=registry.steps)
         return Function(start, main, findings=findings, has_codec=self.pipe.has_codec)  # type: ignore[abstract]
+
+    def _on_reread(self, call: int, fields: wire.HostCallReread) -> None:
+        function = self._functions[fields["function"]]
+        self._turns.add(lambda: self.pipe.answer(call, {"answer": function.reread(fields["op"], fields["inputs"])}))
 
     def _on_drop(self, _: None, fields: wire.HostCallDrop) -> None:
         self._drop(fields["function"])

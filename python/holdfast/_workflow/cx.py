@@ -6,7 +6,7 @@ import asyncio
 import re
 import secrets
 import sys
-from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from contextlib import AbstractContextManager
 from contextvars import copy_context
 from datetime import datetime, timedelta
@@ -161,10 +161,11 @@ class Cx:
             check_options(self._function, "cx.step", all_options, StepOptions, "undo", "reconcile", "key_name")
         if input is _NO_INPUT:
             check_missing_input(self._function, step)
-        request = self._step_request(step, () if input is _NO_INPUT else (input, *more_inputs), all_options)
+        value, input_type = step._pack(() if input is _NO_INPUT else (input, *more_inputs))
+        request = self._step_request(step, value, input_type, all_options)
         if "queue" in request or request.get("movable") or step.name not in self._local_steps:
             request["output"] = step._output.shape()
-        return self._await({"step": request}, step.name, step._output)
+        return self._await({"step": request}, step.name, step._output, input_type)
 
     @overload
     def run(
@@ -205,14 +206,15 @@ class Cx:
             raise TypeError("cx.run has no option movable, because only this worker has the code")
         check_options(self._function, "cx.run", options, StepOptions, "undo", "reconcile", "key_name", "fingerprint")
         closure = Closure(name, code)
-        request = self._step_request(closure, (input, *more_inputs), {**options, "inline": True})
+        value, input_type = closure._pack((input, *more_inputs))
+        request = self._step_request(closure, value, input_type, {**options, "inline": True})
         self._function.oversights.note_call(closure, request["input"])
-        return self._await({"step": request}, name, closure._output, closure)
+        return self._await({"step": request}, name, closure._output, input_type, closure)
 
     def _step_request(
-        self, step: Step[Any, Any], inputs: Sequence[Any], options: Mapping[str, Any]
+        self, step: Step[Any, Any], value: object, input_type: Converter, options: Mapping[str, Any]
     ) -> wire.StepRequest:
-        input = self._function.send_input(f"the input of step {step.name}", *step._pack(inputs))
+        input = self._function.send_input(f"the input of step {step.name}", value, input_type)
         if not options:
             return {"name": step.name, "input": input}
         check_helpers(self._function, options, self._local_steps, input)
@@ -279,10 +281,12 @@ class Cx:
 
     def _map(self, step: Step[Any, Any], items: Iterable[Any], options: Any) -> Op[Any]:
         check_options(self._function, "the map", options, ItemOptions, "settle")
-        inputs = []
+        inputs: list[str] = []
+        first_type = None
         for position, item in enumerate(items):
-            packed = step._pack(item if step._needs_several else [item])
-            inputs.append(self._function.send_input(f"item [{position}] of step {step.name}", *packed))
+            value, item_type = step._pack(item if step._needs_several else [item])
+            first_type = first_type or item_type
+            inputs.append(self._function.send_input(f"item [{position}] of step {step.name}", value, item_type))
         if inputs:
             check_helpers(self._function, options, self._local_steps, inputs[0])
         request: wire.MapRequest = self._step_fields(options_of_call(step, self._local_steps, options))
@@ -291,7 +295,7 @@ class Cx:
             request["output"] = step._output.shape()
         if (max_in_flight := request.get("max_in_flight")) is not None:
             request["max_in_flight"] = at_least_one(max_in_flight, len(inputs))
-        return self._await({"map": request}, step.name, step._output)
+        return self._await({"map": request}, step.name, step._output, first_type)
 
     @overload
     def child(self, workflow: Workflow[In | None, Out], **options: Unpack[ChildOptions]) -> Op[Out]: ...
@@ -350,7 +354,7 @@ class Cx:
         text = self._function.send_input(f"the input of {what}", input, workflow._input)
         request: wire.ChildRequest = options_for_host(options)
         request |= {"workflow": workflow.name, "input": text}
-        return self._await({"child": request}, what, output)
+        return self._await({"child": request}, what, output, workflow._input)
 
     @overload
     def wait(self, signal: Readable[T], **options: Unpack[WaitOptions]) -> Op[T]: ...
@@ -544,7 +548,7 @@ class Cx:
             # An undo that refuses its input would show only when it is needed.
             self._function.send_request_input(f"the input of undo {undo.name}", input, undo._input_sender)
             fields["undo"] = undo.name
-        return self._await({"request": fields}, f"request.{kind.name}", kind._reply_reader)
+        return self._await({"request": fields}, f"request.{kind.name}", kind._reply_reader, kind._input_sender)
 
     @overload
     def send(
@@ -598,7 +602,7 @@ class Cx:
             ```
         """
         fields = self._request_fields(id, kind, input, start, {"delay": delay, "key_name": key_name})
-        self._function.send(fields, place_of())
+        self._function.send(fields, kind._input_sender, place_of())
 
     def _request_fields(
         self,
@@ -683,7 +687,8 @@ class Cx:
         """
         signal = named(Signal, signal)
         text = self._function.send_input(f"the signal {signal.name}", value, signal._sender)
-        return self._await({"signal": {"run": id_text(run), "name": signal.name, "value": text}}, "cx.signal")
+        action: wire.Action = {"signal": {"run": id_text(run), "name": signal.name, "value": text}}
+        return self._await(action, "cx.signal", input_type=signal._sender)
 
     def sleep(self, duration: Duration) -> Op[None]:
         """Sleeps for any length of time, even years, without using a worker. `asyncio.sleep` does the same.
@@ -788,7 +793,7 @@ class Cx:
         converter = whole.fields.get("input", OWN_CLASS) if isinstance(whole, Record) else OWN_CLASS
         text = self._function.send_input(f"the input of undo {undo.name}", input, converter)
         check_helpers(self._function, {"undo": undo}, self._local_steps, text)
-        return self._await({"add_undo": {"undo": undo.name, "input": text}}, "cx.add_undo")
+        return self._await({"add_undo": {"undo": undo.name, "input": text}}, "cx.add_undo", input_type=converter)
 
     def mark(self) -> Op[Mark]:
         """Marks this place, to which `undo_to` goes back. The mark stays valid in the state of a fold."""
@@ -1027,7 +1032,12 @@ class Cx:
         return guard.unchecked() if allow_io else guard.allowing_clocks()
 
     def _await(
-        self, action: wire.Action, what: str, output: Converter | None = None, closure: Closure | None = None
+        self,
+        action: wire.Action,
+        what: str,
+        output: Converter | None = None,
+        input_type: Converter | None = None,
+        closure: Closure | None = None,
     ) -> Op[Any]:
         at = place_of(sys._getframe(1).f_back)  # the caller is a method of this class
         key = id(action)
@@ -1036,6 +1046,8 @@ class Cx:
         async def operation() -> Any:
             unstarted.pop(key, None)
             started: Operation[Any] = Operation(self._function, action, at, what, output)
+            if input_type:
+                self._function.note_input_type(started._op, input_type)
             if closure:
                 closure.has_begun = True
                 self._function.closures[started._op] = closure, copy_context()

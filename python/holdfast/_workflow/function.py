@@ -151,6 +151,8 @@ class Function(Loop):
         """The number of entries in the journal that the function has not requested yet."""
         self.replayed: defaultdict[str, list[int]] = defaultdict(list)
         """The operations that were requested in the replay, by their names in the journal and in their order."""
+        self.input_types: dict[int, Converter] = {}
+        """The types of the inputs that were requested in the replay, by their operations."""
         self.guesses = 0
         """The number of events in the present call of the host that may be wrong."""
         self.last_reply: object = None
@@ -213,6 +215,7 @@ class Function(Loop):
         self._requests = []
         if not recorded:
             self.replayed.clear()
+            self.input_types.clear()
         self.oversights.begin_turn()
         if "start" in event:
             self._task = self.create_task(self._execute(), context=contextvars.Context())
@@ -330,13 +333,27 @@ class Function(Loop):
         self.request(action, at)
         self.recorded += 1
 
-    def send(self, fields: wire.RunRequest, at: str) -> None:
+    def send(self, fields: wire.RunRequest, input_type: Converter, at: str) -> None:
         """Adds the action `send`. That of a handler is not in the journal before the handler has ended."""
         if self.is_handler:
             return self.notify({"send": fields}, at)
         op = self.request({"send": fields}, at)
+        self.note_input_type(op, input_type)
         if self.recorded > 0:
             self.replayed[_name_in_journal({"send": fields})].append(op)
+
+    def note_input_type(self, op: int, input_type: Converter) -> None:
+        if self.is_silent:
+            self.input_types[op] = input_type
+
+    def reread(self, op: int, inputs: list[str]) -> list[str] | None:
+        """Reads inputs with the type that an operation has today, and writes them again. Returns None if it cannot."""
+        try:
+            input_type = self.input_types[op]
+            values = [decode(text, input_type) for text in inputs]
+            return [encode(value, input_type, has_codec=self.has_codec).whole_text for value in values]
+        except Exception:  # the classes of the program may raise anything
+            return None
 
     def withdraw(self, op: int, at: str) -> None:
         if self._requests and "withdraw" in self._requests[-1]["do"]:

@@ -32,13 +32,13 @@ export const news = workflow("news", async (cx, readers: string[]) => {
 
 export const Purchase = z.object({
   item: z.string(),
-  currency: z.string().optional(), // This field is new. Purchases from before have none, and are paid in euros.
+  currency: z.string().default("EUR"), // This field is new. Purchases from before have none, and are paid in euros.
 });
 
 export const payV1 = step("pay", (item: string) => `${item} paid in EUR`);
 
 // A step has no versions, so the one with another input has another name.
-export const pay = step("pay-purchase", { input: Purchase }, ({ item, currency = "EUR" }) => {
+export const pay = step("pay-purchase", { input: Purchase }, ({ item, currency }) => {
   return `${item} paid in ${currency}`;
 });
 

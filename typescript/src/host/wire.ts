@@ -336,7 +336,7 @@ export interface Failure {
   run: string | null;
 }
 
-export type Feature = "look_ahead" | "shutting_down" | "watchdog" | "overdue" | "processes";
+export type Feature = "look_ahead" | "reread" | "shutting_down" | "watchdog" | "overdue" | "processes";
 
 export interface Filter {
   attributes?: Record<string, Attribute>;
@@ -475,6 +475,8 @@ export interface HostCall {
   step?: HostCallStep;
   turn?: HostCallTurn;
   drop?: HostCallDrop;
+  /** The answer has the inputs as the type of this operation reads and writes them, or is `null`. */
+  reread?: HostCallReread;
 }
 
 export interface HostCallCodec {
@@ -505,6 +507,12 @@ export interface HostCallRegistered {
 export interface HostCallRenew {
   attempt: number;
   lease_end_ms: number;
+}
+
+export interface HostCallReread {
+  function: number;
+  inputs: Array<Payload>;
+  op: number;
 }
 
 export interface HostCallShuttingDown {

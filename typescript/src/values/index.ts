@@ -3,7 +3,7 @@
 export { decodeAnswer, yesOrNo } from "./answers.ts";
 export { decodeInput, encodeInput, encodeItem, encodeOutput } from "./calls.ts";
 export { inputShapeOf } from "./declared.ts";
-export { COMPARED, decode, encode, type Form } from "./payloads.ts";
+export { COMPARED, decode, encode, type Form, reread } from "./payloads.ts";
 export { BadValue } from "./problems.ts";
 export { checkSchema, json, type Schema, type SchemaResult } from "./schema.ts";
 export { shapeOf } from "./shape.ts";

@@ -51,6 +51,12 @@ export function decode<T>(text: string, schema: Schema<T> | undefined): T {
   return read(parse(text), schema, []) as T;
 }
 
+/** Reads a payload, and writes what the schema returns. It throws if the schema refuses either. */
+export function reread(text: string, schema: Schema | undefined): string {
+  if (!isReal(schema)) return text;
+  return write(decode(text, schema), { what: "a recorded input", path: [], hasSchema: true, sortKeys: false });
+}
+
 function encodePart(what: string, value: unknown, schema: Schema | undefined, path: Path, form: Form): string {
   if (isEnvelope(schema) && isPlainObject(value)) {
     const fields = Object.entries(schema.fields).map(([key, fieldSchema]) => {

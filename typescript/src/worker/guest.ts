@@ -48,6 +48,7 @@ export class Guest {
     this.#isStrict = isStrict;
     this.#processes = new StartedProcesses(pipe, this.attempts);
     pipe.handlers.turn = (turn, id) => this.#onTurn(turn, id);
+    pipe.handlers.reread = (call, id) => this.#onReread(call, id);
     pipe.handlers.drop = (fields) => this.#drop(fields.function);
     pipe.handlers.step = (call, id) => this.#onStep(call, id);
     pipe.handlers.renew = ({ attempt, lease_end_ms }) => this.#notify(attempt, { leaseEndMs: lease_end_ms });
@@ -97,6 +98,11 @@ export class Guest {
       const places = [...new Set(actions.map(({ at }) => at))].join(", ");
       answerBroken(`an option is wrong: ${error} (${places})`);
     }
+  }
+
+  #onReread(call: wire.HostCallReread, id: number): void {
+    const owner = known(this.#functions.get(call.function), "a function");
+    this.pipe.answer(id, { answer: owner.reread(call.op, call.inputs) });
   }
 
   #createFunction(number: number, start: wire.EventStart): WorkflowFunction {

@@ -14,7 +14,7 @@ import { report, warnOnce } from "../log.ts";
 import { currentPlace, describe, textOf } from "../places.ts";
 import { setImmediate } from "../real.ts";
 import type { WatchdogThread } from "../thread/watchdog-thread.ts";
-import { BadValue } from "../values/index.ts";
+import { BadValue, reread, type Schema } from "../values/index.ts";
 import { type Invocation, prepare } from "./invocation.ts";
 import { LookAhead } from "./look-ahead.ts";
 import type { Closure, OpenOperation } from "./operation.ts";
@@ -79,6 +79,8 @@ export class WorkflowFunction {
   thrown: unknown;
   /** The recorded values and tokens that the function has not requested yet, by name, with the next one last. */
   #values = new Map<string, (string | null)[]>();
+  /** The schemas of the inputs that were requested in the replay, by their operations. */
+  #inputSchemas: Map<number, Schema> | undefined;
   #actions: wire.Request[] = [];
   #isInTurn = false;
   #idleWaiters: (() => void)[] = [];
@@ -162,6 +164,7 @@ export class WorkflowFunction {
     this.recorded = recorded;
     this.nowMs = now_ms;
     this.isSilent = recorded > 0 || this.start.is_check;
+    if (recorded === 0) this.#inputSchemas = undefined;
     if (values) this.#values = new Map(Object.entries(values).map(([name, list]) => [name, list.toReversed()]));
     this.#warnOfChangedState();
     if (event.start) void this.#execute();
@@ -342,6 +345,21 @@ export class WorkflowFunction {
     this.#lastPlace = at;
     this.#actions.push({ op: this.#lastOp, at, do: action });
     return this.#lastOp;
+  }
+
+  noteInputSchema(op: number, schema: Schema | undefined): void {
+    if (!this.isSilent || !schema) return;
+    this.#inputSchemas ??= new Map();
+    this.#inputSchemas.set(op, schema);
+  }
+
+  /** Reads inputs with the schema that an operation has today, and writes them again. Returns `null` if it cannot. */
+  reread(op: number, inputs: string[]): string[] | null {
+    try {
+      return inputs.map((text) => reread(text, this.#inputSchemas?.get(op)));
+    } catch {
+      return null; // a schema may throw anything
+    }
   }
 
   /** Gives the run a warning about a mistake that does not stop it. The host writes it to the log. */

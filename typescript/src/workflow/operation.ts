@@ -7,7 +7,7 @@ import { withDetails } from "../failures.ts";
 import type * as wire from "../host/wire.ts";
 import { describe, placeOfCall } from "../places.ts";
 import { deferred, never } from "../promises.ts";
-import { BadValue } from "../values/index.ts";
+import { BadValue, type Schema } from "../values/index.ts";
 import type { Operation } from "./cx.ts";
 import type { WorkflowFunction } from "./function.ts";
 import { checkOuterWork } from "./outer-cx.ts";
@@ -21,13 +21,15 @@ export interface Plan<T> {
   /** It throws `BadValue` for a payload of another type. */
   read(outcome: wire.Outcome): T;
   failure(failed: wire.Failure): Fail;
+  /** With it, a replay accepts a harmless change of the input. */
+  inputSchema?: Schema | undefined;
   /** The step of `cx.run`. */
   closure?: AnyStep;
   /** What a wait or a receive takes, such as "signal approval". */
   takes?: { names: string[]; alongside: boolean } | undefined;
 }
 
-export interface OpenOperation extends Omit<Plan<unknown>, "closure"> {
+export interface OpenOperation extends Omit<Plan<unknown>, "closure" | "inputSchema"> {
   op: number;
   at: string;
   scope: Scope;
@@ -89,6 +91,7 @@ export function begin<T>(owner: WorkflowFunction, scope: Scope, at: string, crea
   };
   owner.open.set(op, operation);
   owner.lookAhead.note(op, plan.action);
+  owner.noteInputSchema(op, plan.inputSchema);
   scope.add(operation);
   checkOuterWork(owner, operation);
   if (plan.takes) {

@@ -119,6 +119,7 @@ export function planStep<Out>(
       return output;
     },
     failure: (failed) => stepFailure(name, failed),
+    inputSchema: readerOfInput ? inputSchemaFor(readerOfInput) : step.input,
     closure: isInline ? { ...step, input: readerOfInput && inputSchemaFor(readerOfInput) } : undefined,
   };
 }
@@ -168,6 +169,7 @@ export function planMap<Out>(
     what: step.name,
     read: ({ items = [] }) => items.map(reader<Out>(step.output)),
     failure: (failed) => stepFailure(step.name, failed),
+    inputSchema: step.input,
   };
 }
 
@@ -187,6 +189,7 @@ export function planSettledMap<Out>(
     what: step.name,
     read: ({ items = [] }) => items.map(settle),
     failure: (failed) => stepFailure(step.name, failed),
+    inputSchema: step.input,
   };
 }
 
@@ -216,6 +219,7 @@ export function planChild<Out>(
     what,
     read: reader(detached ? undefined : workflow.output),
     failure: childFailure,
+    inputSchema: workflow.input,
   };
 }
 
@@ -284,13 +288,13 @@ export function planReceive<T>(
 export function planSignal(run: Id, signal: Signal, value: unknown): Plan<void> {
   checkKind(signal, "signal", "cx.signal");
   const text = encode(`the signal ${signal.name}`, value, signal.schema, { ...COMPARED, sortKeys: true });
-  return plain("cx.signal", { signal: { run: idOf("the ID of a run", run), name: signal.name, value: text } });
+  const action = { signal: { run: idOf("the ID of a run", run), name: signal.name, value: text } };
+  return { ...plain("cx.signal", action), inputSchema: signal.schema };
 }
 
 export function planAddUndo(owner: WorkflowFunction, undo: AnyStep, input: unknown): Plan<void> {
   checkKind(undo, "step", "cx.addUndo");
   warnOfRole(undo, owner.surroundings.localSteps, "undo");
-  return plain("cx.addUndo", {
-    add_undo: { undo: undo.name, input: encodeFor(undo, input) },
-  });
+  const action = { add_undo: { undo: undo.name, input: encodeFor(undo, input) } };
+  return { ...plain("cx.addUndo", action), inputSchema: inputSchemaFor(undo) };
 }

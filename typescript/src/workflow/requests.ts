@@ -26,6 +26,7 @@ export function planRequest<Reply>(run: Id, type: RequestType, input: unknown, o
     what,
     read: ({ done = "null" }) => decode(done, type.reply) as Reply,
     failure: (failed) => stepFailure(what, failed),
+    inputSchema: type.input,
   };
 }
 

@@ -172,8 +172,13 @@ export class ScopedCx implements Cx {
     const action = checked(owner, at, () => sendAction(run, type, input, options));
     if (!action || this.#scope.withdrawn) return;
     // What a handler sends is a part of its commit.
-    if (owner.start.entity) owner.addAction(action, at);
-    else owner.lookAhead.note(owner.request(action, at), action);
+    if (owner.start.entity) {
+      owner.addAction(action, at);
+      return;
+    }
+    const op = owner.request(action, at);
+    owner.lookAhead.note(op, action);
+    owner.noteInputSchema(op, type.input);
   };
 
   readonly start = (workflow: AnyWorkflow, run: Id, input?: unknown): void => {

@@ -1,5 +1,6 @@
 // The judge's worker in TypeScript. It interprets programs as `jepsen/judge/src/interpreter.rs` does.
 
+import { existsSync } from "node:fs";
 import { connect } from "node:net";
 import { text } from "node:stream/consumers";
 import {
@@ -11,6 +12,7 @@ import {
   type HandlerCx,
   probe,
   type RetryPolicy,
+  type Schema,
   serve,
   signal,
   step,
@@ -19,6 +21,7 @@ import {
   type Workflow,
   workflow,
 } from "holdfast";
+import { z } from "zod";
 
 interface Op {
   op: string;
@@ -32,7 +35,16 @@ interface Job {
   label: number;
   stamp: string;
   script: Op[];
+  /** Stands for a new field with a default. Code from before its deploy does not write it. */
+  note?: string;
 }
+
+const input: Schema<Job> = z.object({
+  label: z.number(),
+  stamp: z.string(),
+  script: z.array(z.custom<Op>()),
+  note: z.string().default("no note"),
+});
 
 interface Account {
   bookings: { label: number; receipts: number[] }[];
@@ -58,8 +70,8 @@ async function pay(attempt: Attempt, label: number): Promise<number> {
   return paid;
 }
 
-const wire = step("wire", (job: Job, attempt) => pay(attempt, job.label));
-const mail = step("mail", (job: Job, attempt) => pay(attempt, job.label));
+const wire = step("wire", { input }, (job: Job, attempt) => pay(attempt, job.label));
+const mail = step("mail", { input }, (job: Job, attempt) => pay(attempt, job.label));
 const stand = step("stand", (_number: number, attempt) => {
   if (attempt.number === 1) throw new TryAgain("it is crowded");
 });
@@ -71,7 +83,7 @@ const find = probe("find", wire, async ({ input, key }, attempt) => {
   return found === undefined ? Found.absent : Found.done(found);
 });
 
-const program: Workflow<Job, number[]> = workflow("program", async (cx, job: Job): Promise<number[]> => {
+const program: Workflow<Job, number[]> = workflow("program", { input }, async (cx, job: Job): Promise<number[]> => {
   const [first, receipts] = cx.folded<[number, number[]]>() ?? [0, []];
   const interpreter = new Interpreter(cx, receipts);
   for (const [position, op] of [...job.script.entries()].slice(first)) {
@@ -86,6 +98,7 @@ function accountOf(version: number) {
     version,
     idleTimeout: "1d",
     state: (): Account => ({ bookings: [] }),
+    inputs: { book: input, unbook: input },
     handlers: {
       async book(cx, state, job: Job): Promise<string> {
         const interpreter = new Interpreter(cx, []);
@@ -207,7 +220,8 @@ class Interpreter {
   }
 
   job(op: Op): Job {
-    return { label: op.label, stamp: has(op, "stamp") ? this.cx.uuid() : "", script: scriptOf(op) };
+    const job = { label: op.label, stamp: has(op, "stamp") ? this.cx.uuid() : "", script: scriptOf(op) };
+    return this.cx.unchecked(() => existsSync(process.env.NOTE_FILE ?? "")) ? { ...job, note: "no note" } : job;
   }
 
   idInPlay(name: string | undefined): string {
@@ -235,7 +249,7 @@ class Interpreter {
 
   async map(op: Op): Promise<number[]> {
     const { stamp } = this.job(op);
-    const items = scriptOf(op).map((item): Job => ({ label: item.label, stamp, script: [] }));
+    const items = scriptOf(op).map((item): Job => ({ ...this.job(item), stamp }));
     const [first = op] = scriptOf(op);
     return await this.cx.map(op.name === "wire" ? wire : mail, items, {
       maxInFlight: 2,

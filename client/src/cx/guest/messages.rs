@@ -36,6 +36,12 @@ pub(super) enum ToGuest<'a> {
     Drop {
         function: u64,
     },
+    /// The answer has the inputs as the type of this operation reads and writes them, or is `null`.
+    Reread {
+        function: u64,
+        op: u64,
+        inputs: Vec<Payload>,
+    },
 }
 
 #[derive(Serialize)]

@@ -120,7 +120,12 @@ impl Inner {
     }
 
     /// Gives a started operation what this worker needs to execute it.
-    fn attach(&mut self, entry: u32, body: Option<StepBody>, items: Option<MapItems>) {
+    pub(in crate::cx) fn attach(
+        &mut self,
+        entry: u32,
+        body: Option<StepBody>,
+        items: Option<MapItems>,
+    ) {
         if let Some(body) = body {
             self.operations.set_body(entry, body);
         }

@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::WorkflowState;
 use crate::{
+    cx::changed_input::{ChangedField, changed_field},
     digest::{self, Encoded},
     notice,
 };
@@ -15,6 +16,8 @@ const OTHER_ORDER: &str = "the journal has this input for another call, so the f
 const OTHER_VALUE: &str = "if its code was changed, register it as a new version; otherwise it depends on the clock, a random number or the order of a HashMap, so use cx.now(), cx.random() or a BTreeMap";
 const OTHER_ORDER_IN_GUEST: &str = "the journal has this input for another call, so the function probably loops over a set; sort it first";
 const OTHER_VALUE_IN_GUEST: &str = "if its code was changed, register it as a new version; otherwise it depends on the clock, a random number or the order of a set, so use cx.now(), cx.random() or a sorted list";
+const NEW_FIELD: &str = "a new field fits only with the default that the type or the schema of the input gives it; pass another value only after cx.patched, or in a new version";
+const DROPPED_FIELD: &str = "a field may be dropped or renamed only if it was empty; keep it until the runs that have recorded it have ended";
 /// How much of an input an explanation shows, and how much of that comes before the first difference.
 const SHOWN_BYTES: usize = 80;
 const SHOWN_BEFORE: usize = 30;
@@ -23,18 +26,32 @@ impl WorkflowState {
     /// Explains why a replayed function requests an operation with another input than the recorded one.
     ///
     /// The inputs come last and in quotes, because nodes hide what texts quote from people who may not see payloads.
-    pub(super) fn explain_other_input(&self, is_other_call: bool, inputs: [&Bytes; 2]) -> String {
-        let cause = match (is_other_call, self.inner.borrow().guest.is_some()) {
-            (true, false) => OTHER_ORDER,
-            (false, false) => OTHER_VALUE,
-            (true, true) => OTHER_ORDER_IN_GUEST,
-            (false, true) => OTHER_VALUE_IN_GUEST,
+    pub(in crate::cx) fn explain_other_input(
+        &self,
+        is_other_call: bool,
+        inputs: [&Bytes; 2],
+    ) -> String {
+        let field = changed_field(inputs[0], inputs[1]);
+        let cause = match (is_other_call, &field, self.inner.borrow().guest.is_some()) {
+            (true, _, false) => OTHER_ORDER,
+            (true, _, true) => OTHER_ORDER_IN_GUEST,
+            (false, Some(ChangedField::New(_)), _) => NEW_FIELD,
+            (false, Some(ChangedField::Dropped(_)), _) => DROPPED_FIELD,
+            (false, None, false) => OTHER_VALUE,
+            (false, None, true) => OTHER_VALUE_IN_GUEST,
         };
-        if inputs.iter().any(|input| input.is_empty()) {
-            return cause.to_owned(); // an operation without an input of its own, such as a map
+        if inputs[0] == inputs[1] || inputs.iter().any(|input| input.is_empty()) {
+            return cause.to_owned(); // the difference is elsewhere, such as in a later item of a map
         }
+        // The keys of a dictionary are data, so the field is quoted too.
+        let field = match field {
+            Some(ChangedField::New(path)) => format!("the field `{path}` is new: "),
+            Some(ChangedField::Dropped(path)) => format!("the field `{path}` is gone: "),
+            None => String::new(),
+        };
         let [recorded, requested] = excerpts(inputs.map(|input| String::from_utf8_lossy(input)));
-        let quoted = format!("the journal has `{recorded}`, the code requests `{requested}`");
+        let quoted =
+            format!("{field}the journal has `{recorded}`, the code requests `{requested}`");
         let quoted = self.hide_cause(format_args!("the inputs differ"), quoted);
         format!("{cause}; {quoted}")
     }
