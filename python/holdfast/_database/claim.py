@@ -7,9 +7,11 @@ ends, a new row has a random state, which tells it from all earlier ones.
 import hashlib
 import json
 import secrets
+from collections import deque
 from typing import Any, NamedTuple
 from weakref import WeakSet
 
+from .._context import log
 from .._errors import Unsure
 from .._step.attempt import Attempt
 from .._values import BadValue, Converter, decode, send
@@ -25,6 +27,8 @@ _STATES = ("done", "undone", "doubted")
 
 # An attempt has one key, so a second transaction would take the row of the first one for its own.
 _claimed = WeakSet[Attempt]()
+# A step with `from_start` saves no mark, so only its own worker knows that it has committed.
+_committed_keys = deque[str](maxlen=10_000)
 
 
 class Options(NamedTuple):
@@ -42,6 +46,7 @@ class Claim:
             raise Unsure("it uses `once` twice, but has only one key; make each transaction a step of its own")
         _claimed.add(attempt)
         self.needs_mark = attempt.number == 1 and not attempt._is_undo and not options.from_start
+        attempt._has_mark_without_row = not attempt._is_undo and not options.from_start
         self._attempt = attempt
         self._output_type = output_type
         self._options = options
@@ -100,13 +105,20 @@ class Claim:
         if not has_output:
             self._set_state(transaction, "undone" if has_mark or self._options.from_start else "doubted")
             return False
-        # Neither `cx.add_undo` nor a mock writes a row.
+        # Neither `cx.add_undo` nor a mock writes a row, and test clusters repeat their keys.
         has_run_code = attempt._fields.get("undoes_step") and not attempt._pipe.is_test
-        if has_mark or (self._options.from_start and has_run_code):
+        if has_mark or (has_run_code and self._key in _committed_keys):
             raise Unsure(
                 "its step has completed with `once`, but has no row in holdfast_steps, so the database may have lost "
                 "that commit, as in a failover; undo its effect by hand if it is there, and record that with "
                 "`holdfast step complete`"
+            )
+        if has_run_code and self._options.from_start:
+            log.warning(
+                "undo %s of run %s finds no row of its completed step in holdfast_steps, and runs; unless that step "
+                "has returned without a commit of `once`, the database has lost the commit, as in a failover",
+                attempt.step,
+                attempt.run_id,
             )
         return True
 
@@ -117,6 +129,9 @@ class Claim:
 
     def result(self) -> Any:
         """After the commit. The first attempt reads its output back too, so that all attempts return the same."""
+        self._attempt._has_mark_without_row = False
+        if self._state == "done":
+            _committed_keys.append(self._key)
         if self._state == "doubted":
             raise Unsure(
                 "its step has neither an output nor a row in holdfast_steps, and may have run without `once`; "

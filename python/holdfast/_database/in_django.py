@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from importlib import import_module
 from typing import Any
 
@@ -29,9 +29,10 @@ class DjangoTransaction(Transaction):
         """Django itself refuses a commit within the block."""
         if self._connection.commit_on_exit:
             self._connection.on_commit(self._note_commit)
-        for other in self._connections.all():
-            if other is not self._connection:
-                self._guards.enter_context(other.execute_wrapper(self._watch_statement))
+        for alias in self._connections:
+            # This worker may lack the driver of a database that it never uses.
+            with suppress(import_module("django.core.exceptions").ImproperlyConfigured):
+                self._watch_connection(self._connections[alias])
 
     def is_autocommit(self, claim: str) -> bool:
         return False
@@ -50,6 +51,12 @@ class DjangoTransaction(Transaction):
 
     def _note_commit(self) -> None:
         self._has_committed = True
+
+    def _watch_connection(self, connection: Any) -> None:
+        """`execute_wrapper` would remove the last wrapper, which the program may have added when it has connected."""
+        if connection is not self._connection:
+            connection.execute_wrappers.insert(0, self._watch_statement)
+            self._guards.callback(connection.execute_wrappers.remove, self._watch_statement)
 
     def _watch_statement(self, send: Callable[..., Any], sql: object, values: object, many: bool, context: Any) -> Any:
         self._watch_other_database(sql, context["connection"].alias)

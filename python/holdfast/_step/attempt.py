@@ -40,6 +40,8 @@ class Attempt:
 
     _found_output: str | None = None
     _has_new_input = False
+    # A step that catches the error of `once` completes without a row, so its undo must not find the mark of `once`.
+    _has_mark_without_row = False
 
     def __init__(self, pipe: Pipe, call: int, fields: wire.HostCallStep) -> None:
         self.fence = int(fields["fence"])

@@ -119,6 +119,9 @@ class Execution:
             if not self.attempt._has_new_input:
                 self._log_if_unexpected(error)
                 raise
+        if self.attempt._has_mark_without_row:
+            with suppress(Stopped):
+                self.attempt.save(None)
         return self._execute() if self._takes_new_input() else output
 
     def _end_in_thread(self, output: object, error: BaseException | None) -> None:
@@ -145,6 +148,9 @@ class Execution:
             if not self.attempt._has_new_input:
                 self._log_if_unexpected(error)
                 raise
+        if self.attempt._has_mark_without_row:
+            with suppress(Stopped):
+                await self.attempt.save_async(None)
         return await self._execute_async() if self._takes_new_input() else output
 
     def _takes_new_input(self) -> bool:

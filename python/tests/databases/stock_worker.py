@@ -46,15 +46,21 @@ if LIBRARY == "django":
             "manual": plain | {"AUTOCOMMIT": False},
             "serializable": plain | {"OPTIONS": {"isolation_level": 4}},
             "other": {"ENGINE": "django.db.backends.sqlite3", "NAME": OTHER},
+            "without_driver": {"ENGINE": "django.db.backends.mysql"},
         }
     )
     django.setup()
     databases = {alias: alias for alias in connections}
     sleep = time.sleep
 
+    def of_program(send, *statement):
+        return send(*statement)
+
     def execute(alias, sql):
         if sql == "callback":
             return transaction.on_commit(refuse)
+        if sql == "wrapper":
+            return connections["other"].execute_wrappers.append(of_program)
         with connections["other" if "audit" in sql else alias].cursor() as cursor:
             cursor.execute(sql)
 
@@ -148,6 +154,9 @@ def count_once(sku, step, change):
         receipt = await_only(once(in_async_session)())
     else:
         receipt = once(in_django if LIBRARY == "django" else in_session)()
+    if LIBRARY == "django" and (wrappers := connections["other"].execute_wrappers):
+        print("wrappers:", [wrapper.__name__ for wrapper in wrappers], flush=True)
+        wrappers.clear()
     reach(sku, f"after-{step}")
     return receipt
 
@@ -167,7 +176,12 @@ def in_greenlet(function):
 
 @step
 def take(sku: str) -> Receipt:
-    return count_once(sku, "take", -1)
+    try:
+        return count_once(sku, "take", -1)
+    except hf.Fail:
+        if not sku.startswith("catching"):
+            raise
+        return Receipt(1, Decimal(0), datetime.now(UTC))
 
 
 @step

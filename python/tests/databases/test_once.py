@@ -57,6 +57,12 @@ TABLE = [
     Row("an output that cannot be recorded rolls back", at("output", "wrong"), ("paused", 10),
         reason="nothing is written", resumed=("completed", 9)),
     Row("the undo of a step from before once runs", {"plain": True, "returned": True}, ("failed", 10)),
+    Row("an undo with from_start runs with a warning if its step has not used once",
+        {"plain": True, "returned": True, "code": "from-start"}, ("failed", 10), warning="undo give .* finds no row"),
+    Row("the undo of a step that has caught the error of its transaction runs",
+        at("in-take", "fail", setup="catching", returned=True), ("failed", 11)),
+    Row("the undo of a step that has caught the error of its transaction runs with from_start too",
+        at("in-take", "fail", setup="catching", returned=True, code="from-start"), ("failed", 11)),
     Row("an undo without a step needs no row", {"added": True, "returned": True, "code": "from-start"}, ("failed", 11)),
     Row("a loop of inline steps is reported", {"keys": [None, None]}, ("completed", 8),
         warning=r"at \S+stock.worker\S+ uses `once` several times.*key_?[nN]ame"),
@@ -280,6 +286,13 @@ def a_missing_table_is_reported_with_the_sql_that_creates_it(stock):
     assert advised in message
     stock.db.execute(advised)
     assert stock.outcome(run) == ("completed", 9)
+
+
+@story(on="django")
+def a_wrapper_that_the_program_adds_to_another_connection_stays(stock):
+    run = stock.order({"in-take": "wrapper"})
+    assert stock.outcome(run) == ("completed", 9)
+    assert "wrappers: ['of_program']" in stock.worker.log()
 
 
 @story(on="sqlalchemy-")

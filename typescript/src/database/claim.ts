@@ -5,6 +5,7 @@
 
 import { createHash, randomUUID } from "node:crypto";
 import { Unsure } from "../errors.ts";
+import { log } from "../log.ts";
 import type { RunningAttempt } from "../step/running-attempt.ts";
 import { BadValue, decode, encodeOutput } from "../values/index.ts";
 import { isPlainObject } from "../values/kinds.ts";
@@ -18,9 +19,12 @@ import { CLAIM, FINISH, IS_SAME_TRANSACTION, type Query, UNCLAIM } from "./table
  */
 const MARK = "holdfast.once";
 const OUTPUT_BYTES_MAX = 32 << 20;
+const KEYS_REMEMBERED_MAX = 10_000;
 
 /** An attempt has one key, so a second transaction would take the row of the first one for its own. */
 const claimed = new WeakSet<RunningAttempt>();
+/** A step with `fromStart` saves no mark, so only its own worker knows that it has committed. */
+const committedKeys = new Set<string>();
 
 interface Options {
   fromStart: boolean;
@@ -59,6 +63,8 @@ export class Claim {
     this.#database = database;
     this.#options = options;
     this.#isUndo = attempt.call.role === "undo";
+    attempt.hasUsedOnce = true;
+    attempt.hasMarkWithoutRow = !this.#isUndo && !options.fromStart;
     const given = JSON.parse(attempt.call.input);
     this.#key = this.#isUndo ? given.key : attempt.idempotencyKey;
     this.#digest = digestOf(this.#isUndo ? given.input : given);
@@ -142,13 +148,19 @@ export class Claim {
       await this.#setState(query, this.#stepHasMark || this.#options.fromStart ? "undone" : "doubted");
       return false;
     }
-    // Neither `cx.addUndo` nor a mock writes a row.
+    // Neither `cx.addUndo` nor a mock writes a row, and test clusters repeat their keys.
     const hasRunCode = attempt.call.undoes_step && !attempt.pipe.options.isTest;
-    if (this.#stepHasMark || (this.#options.fromStart && hasRunCode)) {
+    if (this.#stepHasMark || (hasRunCode && committedKeys.has(this.#key))) {
       throw new Unsure(
         "its step has completed with `once`, but has no row in holdfast_steps, so the database may have lost that " +
           "commit, as in a failover; undo its effect by hand if it is there, and record that with " +
           "`holdfast step complete`",
+      );
+    }
+    if (hasRunCode && this.#options.fromStart) {
+      log.warn(
+        `undo ${attempt.step} of run ${attempt.runId} finds no row of its completed step in holdfast_steps, and runs; ` +
+          "unless that step has returned without a commit of `once`, the database has lost the commit, as in a failover",
       );
     }
     return true;
@@ -162,6 +174,8 @@ export class Claim {
 
   /** After the commit. The first attempt reads its output back too, so that all attempts return the same. */
   result(): unknown {
+    this.#attempt.hasMarkWithoutRow = false;
+    if (this.#state === "done") rememberCommit(this.#key);
     if (this.#state === "doubted") {
       throw new Unsure(
         "its step has neither an output nor a row in holdfast_steps, and may have run without `once`; " +
@@ -192,6 +206,12 @@ export class Claim {
     }
     this.#state = state;
   }
+}
+
+function rememberCommit(key: string): void {
+  committedKeys.add(key);
+  const [oldest = key] = committedKeys;
+  if (committedKeys.size > KEYS_REMEMBERED_MAX) committedKeys.delete(oldest);
 }
 
 function digestOf(input: unknown): string {

@@ -82,6 +82,8 @@ async function call(execution: Execution): Promise<unknown> {
   attempt.hasNewInput = false;
   try {
     const output = await code(attempt.input as never, attempt);
+    // This fails only if the attempt has to stop, and its output counts all the same.
+    if (attempt.hasMarkWithoutRow) await attempt.save(null).catch(() => {});
     return attempt.hasNewInput ? call(execution) : output;
   } catch (error) {
     if (attempt.hasNewInput) return call(execution);

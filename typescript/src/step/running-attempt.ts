@@ -35,6 +35,9 @@ export class RunningAttempt implements Attempt {
   input: unknown;
   /** Whether the code has to be called again. */
   hasNewInput = false;
+  hasUsedOnce = false;
+  /** A step that catches the error of `once` completes without a row, so its undo must not find the mark of `once`. */
+  hasMarkWithoutRow = false;
   readonly #pipe: Pipe;
   readonly #id: number;
   readonly #call: wire.HostCallStep;

@@ -88,7 +88,12 @@ async function writeAsProgram(sku, db) {
 }
 
 const output = z.object({ count: z.number(), price: z.string(), at: z.date() });
-const take = step("take", { output }, (sku) => countOnce(sku, "take", -1));
+const take = step("take", { output }, (sku) =>
+  countOnce(sku, "take", -1).catch((error) => {
+    if (!(error instanceof Fail && sku.startsWith("catching"))) throw error;
+    return { count: 1, price: "0", at: new Date() };
+  }),
+);
 const give = undo("give", take, ({ input, output }) => countOnce(input, "give", output?.count ?? 100));
 const addOne = step("add-one", async ({ input }) => void (await countOnce(input, "give", 1)));
 const plain = step("plain", { output }, async (sku) => {
