@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { beforeEach, test } from "node:test";
-import { Client, entity, step } from "holdfast";
+import { Client, type Database, entity, Fail, once, step, undo } from "holdfast";
 import { echo, SharedCluster } from "./support/shared-cluster.ts";
 
 const cluster = await SharedCluster.start();
@@ -56,4 +56,23 @@ test("a key name stands for one input", async () => {
     for (const cents of [100, 200]) await cx.step(echo, cents, { keyName: "rent" });
   });
   assert.match(logged(), /step echo has one key name for different inputs/);
+});
+
+test("an undo that returns before its call of once, because it has no output, gets a warning", async () => {
+  const debit = step("debit", (): number => {
+    throw new Fail("DECLINED");
+  });
+  const unused = {} as Database<unknown>;
+  const hasty = undo("hasty", debit, async ({ output }) => output && (await once(unused, () => {})));
+  const plain = undo("plain", debit, ({ output }) => output && process.once("exit", () => {}));
+  await cluster.outputOf(
+    async (cx) => {
+      const start = await cx.mark();
+      for (const undo of [hasty, plain]) await cx.step(debit, undefined, { undo }).catch(() => {});
+      await cx.undoTo(start);
+    },
+    { steps: [debit, hasty, plain] },
+  );
+  assert.match(logged(), /undo hasty at .*warnings\.test\.ts:\d+.* has returned without calling `once`/);
+  assert.doesNotMatch(logged(), /undo plain/);
 });

@@ -16,6 +16,8 @@ import { CLAIM, inTransaction } from "./table.ts";
  * The transaction also stores the output, in the table of {@link STEPS_TABLE_SQL}. A later attempt returns this output.
  * Any error rolls the transaction back. Outside of a step, the code only gets a transaction.
  *
+ * In an undo, read `output` inside of `once`. If only the row has it, the undo is called again with it.
+ *
  * @param database See {@link fromDrizzle} and {@link fromKysely}.
  * @param code Gets the transaction, and returns the output of the step.
  * @param options PostgreSQL ends the transaction after `idleTimeout` without a statement, 30 seconds by default. So a

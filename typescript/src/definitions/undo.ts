@@ -1,9 +1,14 @@
 // Undos and probes: steps that reverse or look for the effect of another step.
 
+import { context } from "../context.ts";
+import { warnOnce } from "../log.ts";
 import { placeOfCall } from "../places.ts";
 import { envelope } from "../values/schema.ts";
 import { checkKind, checkName } from "./names.ts";
 import type { Step, StepCode } from "./step.ts";
+
+/** The second form is what compilers make of it for CommonJS. */
+const CALLS_ONCE = /(?<!\.)\bonce\(|\.once\)\(/;
 
 /** The input of an undo, which is a step that reverses the effect of another one. */
 export interface Undo<In, Out = unknown> {
@@ -58,12 +63,25 @@ export function undo<In, Out>(
   return {
     kind: "step",
     name: checkName(name),
-    code: async (input, attempt) => void (await code(input, attempt)),
+    async code(input, attempt) {
+      await code(input, attempt);
+      if (input?.output === null) warnOfSkippedOnce(code);
+    },
     options: {},
     input: envelope({ input: undone.input, output: undone.output, key: undefined }, "output"),
     output: undefined,
     place: placeOfCall(undo),
   };
+}
+
+/** Only `once` knows the database, in which a step without an output may have committed. */
+function warnOfSkippedOnce(code: object): void {
+  const attempt = context.attempts.getStore();
+  if (!attempt || attempt.hasUsedOnce || !CALLS_ONCE.test(String(code))) return;
+  warnOnce(
+    `undo ${attempt.step} at ${attempt.definition.place} has got no output, and has returned without calling \`once\`; ` +
+      "its step may have committed all the same, so read the output inside of `once`, which finds it in the row",
+  );
 }
 
 /**
