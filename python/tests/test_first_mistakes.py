@@ -72,6 +72,15 @@ def test_the_lambdas_of_a_loop_get_their_own_values(holdfast: Cluster, caplog: p
     assert "variable" not in warnings_in(caplog)
 
 
+def test_the_lambdas_of_nested_loops_get_the_values_of_both(holdfast: Cluster) -> None:
+    @hf.workflow
+    async def save_all(cx: hf.Cx) -> list[str]:
+        calls = [cx.run("save", lambda: sheet + row) for sheet in "ab" for row in "12"]  # noqa: B023
+        return await asyncio.gather(*calls)
+
+    assert output_of(holdfast, save_all) == ["a1", "a2", "b1", "b2"]
+
+
 def test_a_variable_that_changes_under_another_call_is_reported(
     holdfast: Cluster, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -200,6 +209,17 @@ def test_a_name_stands_for_a_workflow_a_view_and_a_stream(holdfast: Cluster) -> 
     assert (run.result(), holdfast.execute("parent", "parent-1")) == (5, 6)
     assert (run.view("stage"), list(run.watch("stage"))) == ("packed", ["packed"])
     assert [batch.pieces for batch in run.read("events")] == [["packed"]]  # type: ignore[var-annotated]
+
+
+def test_a_name_stands_for_a_workflow_that_collects_items(holdfast: Cluster) -> None:
+    @hf.workflow
+    async def total(cx: hf.Cx, orders: list[Order]) -> int:
+        return sum(order.cents for order in orders)
+
+    holdfast.serve(total)
+    holdfast.collect(total, "day~1", Order(cents=5), serial_key="day", max_items=2, max_wait=60)
+    run: hf.Run[Any] = holdfast.collect("total", "day~2", {"cents": 6}, serial_key="day", max_items=2, max_wait=60)
+    assert run.result() == 11
 
 
 def test_a_name_stands_for_a_step_in_a_test(holdfast: Cluster) -> None:

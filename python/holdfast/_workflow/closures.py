@@ -43,10 +43,10 @@ class Closure(Step[Any, Any]):
         code = function.__code__
         return code, input if self._signature and self._signature.parameters else "", *map(id, self._cells.values())
 
-    def keep_values(self, variables: list[str]) -> None:
-        """Replaces the function by one in which these variables stay as they were at the call."""
+    def keep_values(self) -> None:
+        """Replaces the function by one whose variables stay as they were at the call, also those of outer loops."""
         shared: Any = self.function
-        self._cells |= {name: CellType(self._values[name]) for name in variables if name in self._values}
+        self._cells |= {name: CellType(value) for name, value in self._values.items()}
         self.function = FunctionType(shared.__code__, shared.__globals__, closure=tuple(self._cells.values()))
 
 
@@ -64,10 +64,10 @@ class Loops:
         if (likeness := closure.likeness(input)) is None:
             return
         calls = self._alike.setdefault(likeness, [])
-        if calls and (changed := calls[-1].changed_variables()):
+        if calls and calls[-1].changed_variables():
             for earlier in calls:
                 if not earlier.has_begun:
-                    earlier.keep_values(changed)
+                    earlier.keep_values()
             calls.clear()
         calls.append(closure)
 
