@@ -91,6 +91,8 @@ def test_sending_over_an_open_socket_belongs_in_a_step(holdfast: Cluster, caplog
 
 def test_another_method_named_execute_is_no_query(holdfast: Cluster, caplog: pytest.LogCaptureFixture) -> None:
     class Rule:
+        cursor = 0
+
         def execute(self) -> None: ...
 
     assert not warns_of_connection(holdfast, caplog, lambda: Rule().execute())

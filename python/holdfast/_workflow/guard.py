@@ -257,7 +257,7 @@ def _finding_of_builtin(caller: FrameType, called: Any) -> Finding | None:
 
 def _is_of_database(owner: object) -> bool:
     """Whether it is a cursor or a connection of the DB-API. No audit hook sees the I/O of most drivers."""
-    return hasattr(type(owner), "fetchone") or hasattr(type(owner), "cursor")
+    return any(callable(getattr(type(owner), method, None)) for method in ("fetchone", "cursor"))
 
 
 def _is_network(owner: object) -> bool:
