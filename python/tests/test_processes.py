@@ -7,6 +7,7 @@ import signal
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from importlib import import_module
 from pathlib import Path
 
 import pytest
@@ -303,7 +304,7 @@ def test_a_fork_ends_at_a_signal_that_comes_right_after_its_start(node: Node) ->
 def test_a_step_uses_the_default_executor_if_the_program_has_set_one(
     node: Node, library: str, prefix: str | None
 ) -> None:
-    new_loop = pytest.importorskip(library).new_event_loop
+    new_loop = import_module(library).new_event_loop
 
     @hf.step
     async def name_thread() -> str:
@@ -494,26 +495,40 @@ def test_a_module_that_serves_again_when_it_is_imported_fails_only_that_attempt(
     assert node.run("order", "right", False).result(60) is None
 
 
-def test_a_program_that_multiprocessing_imports_starts_no_second_worker(node: Node) -> None:
+def test_a_program_that_serves_while_multiprocessing_imports_it_gets_a_warning(node: Node) -> None:
     program = node.write("""
         import multiprocessing
 
-        @hf.step
-        def spawns() -> int | None:
-            child = multiprocessing.get_context("spawn").Process(target=int, daemon=True)
-            child.start()
-            child.join(30)
-            return child.exitcode
-
         @hf.workflow
-        async def order(cx: hf.Cx, _: bool) -> int | None:
-            return await cx.step(spawns)
+        async def order(cx: hf.Cx) -> None: ...
 
-        hf.serve(order, spawns, queue="q")  # here
+        if __name__ == "__main__":
+            multiprocessing.get_context("spawn").Process(target=int).start()
+        hf.serve(order, queue="q")  # here
     """)
     worker = node.serve(program)
-    assert node.run("order", "run", True).result(60) == 1
-    worker.wait_for(f"serve at {marked_line(program)} is called while a child process")
+    worker.wait_for("connected to", times=2)
+    assert worker.log().count(f"serve at {marked_line(program)} is called while a child process") == 1
+
+
+@pytest.mark.parametrize("method", ["spawn", "forkserver", "fork"])
+def test_a_program_starts_its_workers_with_multiprocessing(node: Node, method: str) -> None:
+    worker = node.serve(
+        node.write(f"""
+        import multiprocessing
+
+        @hf.workflow
+        async def order(cx: hf.Cx) -> None: ...
+
+        def work() -> None:
+            hf.serve(order, queue="q")
+
+        if __name__ == "__main__":
+            multiprocessing.get_context("{method}").Process(target=work).start()
+    """)
+    )
+    assert node.run("order", "run").result(60) is None
+    assert "is called while" not in worker.log()
 
 
 def fake_host(folder: Path, output: bytes) -> str:

@@ -271,12 +271,13 @@ def serve(
             f"serve at {place_of()} is called while the one at {first} runs, maybe because its module is imported or "
             'reloaded; call it only under `if __name__ == "__main__":`'
         )
-    if _is_imported_by_multiprocessing():
-        raise RuntimeError(
-            f"serve at {place_of()} is called while a child process of multiprocessing imports the program, so it "
-            'would start another worker instead of its task; call it only under `if __name__ == "__main__":`'
-        )
     _show_log_by_default()
+    if _is_imported_by_multiprocessing():
+        log.warning(
+            "serve at %s is called while a child process of multiprocessing imports the program, so that process "
+            'becomes another worker, and never begins its task; call it only under `if __name__ == "__main__":`',
+            place_of(),
+        )
     worker = Worker(*code, queue=queue, client=client, **options)
     worker._waits_for_cluster = False  # the address may be wrong, and a supervisor starts the program again
     _serving[os.getpid()] = place_of()
