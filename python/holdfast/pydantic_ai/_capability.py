@@ -5,7 +5,7 @@ from contextlib import suppress
 from datetime import datetime
 from typing import Any
 
-from pydantic_ai import AgentStreamEvent, RunContext, ToolCallPart, ToolDefinition, UserError
+from pydantic_ai import AgentRunResult, AgentStreamEvent, RunContext, ToolCallPart, ToolDefinition, UserError
 from pydantic_ai.agent import AbstractAgent, EventStreamHandler
 from pydantic_ai.durable_exec import (
     BaseDurabilityCapability,
@@ -25,6 +25,7 @@ from ._responses import checked
 from ._scope import current_attempt, current_cx, is_in_workflow
 from ._settings import Settings
 from ._steps import Steps, name_for_model
+from ._times import use_recorded_times
 from ._tokens import emitting
 from ._unrecorded import warn_of_varying_defaults
 from ._waits import TokenWaiter
@@ -149,6 +150,11 @@ class HoldfastDurability(BaseDurabilityCapability[AgentDepsT]):
         if is_in_workflow():
             warn_of_varying_defaults(output)
         return output
+
+    async def after_run(self, ctx: RunContext[AgentDepsT], *, result: AgentRunResult[Any]) -> AgentRunResult[Any]:
+        if is_in_workflow():
+            use_recorded_times(result.new_messages())
+        return result
 
     def _realtime_uncalled_hooks(self) -> tuple[str, ...]:
         """A realtime session runs outside of workflows, so it need not warn that it skips the hooks above."""

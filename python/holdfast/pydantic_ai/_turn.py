@@ -3,6 +3,7 @@
 import asyncio
 from contextvars import ContextVar
 from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime
 from typing import Any
 
 from pydantic_ai import ModelMessage, ModelResponse, RunContext, TextPart, ToolCallPart, ToolReturnPart
@@ -11,6 +12,7 @@ from pydantic_ai.exceptions import AgentRunError, UserError
 from pydantic_ai.messages import repair_messages
 
 from .._errors import Fail
+from ._times import use_recorded_times
 
 _UNKNOWN = "The tool call was interrupted. It may have had its effect."
 NO_ANSWER = "(I was interrupted, and could not finish this answer.)"
@@ -55,11 +57,12 @@ class Turn(AbstractCapability[Any]):
 
     def closed(self, messages: list[ModelMessage]) -> list[ModelMessage]:
         """Gives each call a result and the question an answer, which providers require before the next question."""
-        *earlier, last = repair_messages(messages)
+        use_recorded_times(messages := repair_messages(messages))
+        *earlier, last = messages
         if isinstance(last, ModelResponse):
             return [*earlier, last]
         results = replace(last, parts=[self._with_note(part) for part in last.parts])
-        return [*earlier, results, ModelResponse([TextPart(NO_ANSWER)])]
+        return [*earlier, results, ModelResponse([TextPart(NO_ANSWER)], timestamp=last.timestamp or datetime.now(UTC))]
 
     def _with_note(self, part: Any) -> Any:
         if type(part) is ToolReturnPart and part.outcome == "interrupted":

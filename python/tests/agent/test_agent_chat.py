@@ -217,6 +217,19 @@ def test_a_file_that_the_provider_no_longer_accepts_costs_no_tool_call(holdfast:
     assert re.search(r"refund this.*A file was removed.*\(call\).*was executed.*well\?", kept)
 
 
+@pytest.mark.parametrize("requests_max", [1, 2])
+def test_a_history_is_the_output_of_a_run_also_after_a_failed_answer(holdfast: Cluster, requests_max: int) -> None:
+    agent = agent_of(Scripted(call("refund"), "done"), refund)
+
+    @hf.workflow
+    async def chat(cx: hf.Cx) -> History:
+        history = History()
+        await history.ask(cx, agent, "refund this", usage_limits=UsageLimits(request_limit=requests_max))
+        return history
+
+    assert len(output_of(holdfast, chat).messages()) == 4
+
+
 @pytest.mark.parametrize("image", [ImageUrl("no address"), BinaryContent(b"\xff", media_type="image/"), "\ud800"])
 def test_a_broken_file_in_a_question_holds_no_chat(holdfast: Cluster, image: Any) -> None:
     agent = agent_of(Scripted("seen", "again"))
