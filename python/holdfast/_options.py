@@ -161,12 +161,16 @@ class BranchOptions(TypedDict, total=False):
 
 
 class ItemOptions(StepOptions, BranchOptions, total=False):
-    """The options of `Cx.map`. It also has those of `StepOptions`, which apply to each item.
+    """The options of `Cx.map`. Those of a step apply to each item.
 
     Attributes:
         retry: The retry policy of each item.
         timeout: How long one attempt may take.
         limit: The name of a `Limit` that each attempt has to pass, or several names.
+        heartbeat: An attempt fails if it does not call `Attempt.heartbeat` for this long.
+        queue: The queue whose workers execute the items. By default it is that of the workflow.
+        movable: If the worker of the run has no room for an item, another worker of the same queue may execute it.
+        at_most_once: An item is not repeated if its worker dies, as in `StepOptions`.
         max_in_flight: How many items run at the same time, 64 by default. 0 counts as 1, with a warning.
         enough: The map ends after this many items have succeeded. Items that are still running are stopped.
         tolerate: This many items may fail. One more failure ends the map.

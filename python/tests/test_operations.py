@@ -379,6 +379,6 @@ def test_a_map_has_the_options_of_a_step_also_in_a_replay(holdfast: Cluster) -> 
 def test_a_workflow_gathers_more_steps_than_a_run_can_have_open(holdfast: Cluster) -> None:
     @hf.workflow
     async def mailing(cx: hf.Cx) -> list[int]:
-        return await asyncio.gather(*(cx.step(echo, reader) for reader in range(1200)))
+        return list(await asyncio.gather(*(cx.step(echo, reader) for reader in range(1200))))
 
     assert output_of(holdfast, mailing) == list(range(1200))
