@@ -28,6 +28,7 @@ use crate::{
         deploys::{diverged_runs, upgrade_at_fold::upgrade},
         entities,
         leases::{grant_lease::grant_local_step_leases, lost_lease::lose_driver_lease, room},
+        limits::limited_undos,
         requests::open_requests::rename_receives,
         runs::{
             ending::{begin_ending, store_or_finish},
@@ -185,6 +186,7 @@ fn advance_run<R: Rows>(
     let has_more = advance.more && context.level >= levels::DRIVE_WHILE_MORE;
     let only_waits = outcome == AdvanceOutcome::GoesOn && !has_more && deliveries.is_empty();
     if only_waits && !must_keep_driver(context, run, advance)? {
+        limited_undos::follow_run(context, run)?; // a limit may be all that the run waits for
         suspend(run, context.now);
         outcome = AdvanceOutcome::Suspended;
     }
