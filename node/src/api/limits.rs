@@ -19,7 +19,7 @@ use holdfast_scheduler::{
     views::{self, LimitView},
 };
 
-use super::{Api, Call, describe, requested_freshness, status};
+use super::{Api, Call, access::Caller, describe, requested_freshness, status};
 use crate::partitions::Partition;
 
 pub struct LimitsApi(pub Arc<Api>);
@@ -152,9 +152,15 @@ fn add(
     now: Timestamp,
     position: v1::Position,
 ) {
-    let limits = limits.iter();
-    let described = limits.map(|limit| describe::limit(partition, limit, now));
-    reply.limits.extend(described);
+    // The worker may be that of another team.
+    let hides_workers = Caller::current().reader().workflows.is_some();
+    for limit in limits {
+        let mut described = describe::limit(partition, limit, now);
+        if hides_workers && !described.declared_by.is_empty() {
+            "(hidden)".clone_into(&mut described.declared_by);
+        }
+        reply.limits.push(described);
+    }
     reply.positions.push(position);
 }
 
