@@ -131,7 +131,7 @@ async fn rows_are_previewed_started_and_reported(test: &TestCluster) {
         (&json!("a2"), &json!(3))
     );
     let report = std::fs::read_to_string(report).unwrap();
-    let conflict = "line,id,reason\n2,a 1,run a 1 already exists with a different input";
+    let conflict = "line,id,reason\n2,a 1,\"run a 1 already exists with a different input";
     assert!(report.starts_with(conflict), "{report}");
     test.call(&format!("{start}s"))
         .exits_with(3, &["did you mean invoice?"]);

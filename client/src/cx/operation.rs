@@ -1,5 +1,6 @@
-//! `Op`, and what all durable operations share: each becomes a journal entry at its first poll, unless it has to
-//! wait for room.
+//! `Op`, and what all durable operations share.
+//!
+//! Each becomes a journal entry at its first poll, unless it has to wait for room.
 
 use std::{
     pin::Pin,

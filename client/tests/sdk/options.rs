@@ -38,6 +38,7 @@ const TESTED_ELSEWHERE: &[(&str, &[&str], &str)] = &[
     ("ClientBuilder", &["fail_unformed"], "client/tests/sdk/client/leaders.rs"),
     ("Entity", &["migrate", "dropped"], "client/tests/test_cluster/handlers/deploys.rs"),
     ("Fail", &["with_details"], "client/tests/test_cluster/details.rs"),
+    ("MapCall", &["queue", "undo", "at_most_once", "reconcile"], "client/tests/test_cluster/maps.rs"),
     ("OutgoingRequest", &["timeout"], "client/tests/sdk/client/requests.rs"),
     ("Reader", &["after"], "client/tests/test_cluster/streams.rs"),
     ("Resolve", &["by"], "client/tests/test_cluster/calls.rs"),

@@ -243,3 +243,27 @@ async fn a_map_whose_failure_is_caught_is_undone_and_one_that_succeeds_stays() {
     assert_eq!(run.result().await.unwrap(), 1);
     assert_eq!(*discarded.lock(), [2, 1]);
 }
+
+#[tokio::test]
+async fn the_items_of_a_map_go_to_its_queue_and_ask_their_probe_before_a_retry() {
+    use holdfast::{Found, Probe};
+    const LOOK: Step<Probe<u32>, Found<u32>> = Step::new("look");
+    let gallery = async |cx: Cx, photos: u32| {
+        let map = cx.map(RESIZE, 0..photos).queue("darkroom").reconcile(LOOK);
+        Ok(map.await?.iter().sum())
+    };
+    let cluster = TestCluster::new();
+    let client = cluster.client();
+    let front = Worker::new(&client, "photos").workflow(GALLERY, gallery);
+    cluster.spawn(front).await;
+    let darkroom = Worker::new(&client, "darkroom")
+        .step(RESIZE, async |_, _| {
+            Err(StepError::retryable("no response"))
+        })
+        .step(LOOK, async |_, probe: Probe<u32>| {
+            Ok(Found::Done(10 * probe.input))
+        });
+    cluster.spawn(darkroom).await;
+    let run = client.start(GALLERY, "gallery-1", 4);
+    assert_eq!(run.result().await.unwrap(), 60);
+}

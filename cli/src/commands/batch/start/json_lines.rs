@@ -1,4 +1,6 @@
-//! Builds a run from each object in a file of JSON Lines or in a JSON array. Values keep their types and digits.
+//! Builds a run from each object in a file of JSON Lines or in a JSON array.
+//!
+//! Values keep their types and digits.
 
 use std::{collections::BTreeMap, fmt};
 

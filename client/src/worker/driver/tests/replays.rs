@@ -267,8 +267,8 @@ fn an_input_may_have_been_recorded_with_its_keys_in_either_order() {
     let mut row = row_of(&first);
     row.intents[0].digest = encoded.digest_in_written_order;
     assert_eq!(replay(charge, vec![row.clone()]).diverged, None);
-    row.intents[0].digest = 1;
-    assert!(replay(charge, vec![row]).diverged.is_some());
+    let other = async |cx: Cx| Ok(cx.step(CHARGE, Charge { cents: 1, ..INPUT }).await?);
+    assert!(replay(other, vec![row]).diverged.is_some());
 }
 
 #[test]
