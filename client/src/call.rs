@@ -49,7 +49,7 @@ pub(crate) use failure::last_cause;
 #[cfg(feature = "testing")]
 pub(crate) use in_process::{InProcess, as_attempt, attempt_of};
 pub(crate) use known_nodes::is_same_address;
-pub(crate) use own_run::{in_step_of, is_in_step, is_own_run};
+pub(crate) use own_run::{in_step_of, is_own_run, warn_of_random_id_in_step};
 pub(crate) use waits::WaitSlot;
 
 /// The time for a call, including all repetitions. An election takes a fraction of it.

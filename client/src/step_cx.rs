@@ -345,6 +345,18 @@ impl StepCx {
                 format!("{unrecordable}: {loss}"),
             ));
         }
+        if self
+            .0
+            .saver
+            .take_unread()
+            .is_some_and(|unread| unread != json)
+            && json != once::MARK
+        {
+            notice::warning_once(&format!(
+                "step {} replaces the saved value of an earlier attempt without having read it, so it may have begun the same work again; call `saved` first",
+                self.0.step
+            ));
+        }
         // The mark has no data of the program, and the core has to recognize it.
         let encoded = encoded.filter(|_| json != once::MARK);
         self.0.saver.save(json, encoded).await

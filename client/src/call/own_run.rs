@@ -1,5 +1,9 @@
 //! Remembers the run of the step that makes a call, so that the step cannot wait for its own run.
 
+use std::fmt::Arguments;
+
+use crate::notice;
+
 tokio::task_local! {
     static RUN: String;
 }
@@ -14,7 +18,11 @@ pub(crate) fn is_own_run(run: &str) -> bool {
     RUN.try_with(|own| own == run).unwrap_or(false)
 }
 
-/// Whether the current task is a step.
-pub(crate) fn is_in_step() -> bool {
-    RUN.try_with(|own| !own.is_empty()).unwrap_or(false)
+/// Warns if the current task is a step, because each of its attempts makes up another ID.
+pub(crate) fn warn_of_random_id_in_step(what: Arguments<'_>, instead: &str) {
+    if RUN.try_with(|own| !own.is_empty()).unwrap_or(false) {
+        notice::warning_once(&format!(
+            "a step {what} without an ID, so a retry of the step does it again; use {instead} in the workflow, or an ID made from the idempotency key of the step"
+        ));
+    }
 }

@@ -13,14 +13,13 @@ use super::{
     run::Run,
 };
 use crate::{
-    call::{CallFuture, Caller, is_in_step, is_own_run},
+    call::{CallFuture, Caller, is_own_run, warn_of_random_id_in_step},
     codec::explain,
     debug::show_fields,
     digest::{Encoded, VALUE_BYTES_MAX},
     error::ClientError,
     id::IntoId,
     names::{Data, Request},
-    notice,
 };
 
 /// How long a caller waits by default. Without a limit, two runs that ask each other would wait forever.
@@ -221,11 +220,8 @@ impl<O> OutgoingRequest<O> {
     fn warn_of_random_id_in_step(&self) {
         if let Ok(v1::SendRequest { name, .. }) = &self.request
             && self.has_random_id
-            && is_in_step()
         {
-            notice::warning_once(&format!(
-                "a step sends request {name} without an ID, so a retry of the step sends it again; use cx.request in the workflow, or an ID made from cx.idempotency_key()"
-            ));
+            warn_of_random_id_in_step(format_args!("sends request {name}"), "cx.request");
         }
     }
 }

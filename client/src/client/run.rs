@@ -422,7 +422,7 @@ impl<O> Run<O> {
             signal_id: self.request_id(),
             payload: Bytes::new(),
         };
-        Outgoing::new(&self.caller, request, payload)
+        Outgoing::new(&self.caller, request, payload, self.request_id.is_none())
     }
 
     /// Reads the value that the run has published last with [`Cx::publish`](crate::Cx::publish). `None` if it has

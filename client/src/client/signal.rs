@@ -5,7 +5,7 @@ use holdfast_proto::v1;
 
 use super::runs_service;
 use crate::{
-    call::{CallFuture, Caller},
+    call::{CallFuture, Caller, warn_of_random_id_in_step},
     debug::show_fields,
     error::ClientError,
     id::IntoId,
@@ -18,6 +18,7 @@ pub struct Outgoing {
     caller: Caller,
     /// The request, or why it cannot be sent.
     request: Result<v1::SignalRequest, ClientError>,
+    has_random_id: bool,
 }
 
 show_fields!(Outgoing, |signal| name: signal.request.as_ref().map(|request| &request.name));
@@ -27,10 +28,12 @@ impl Outgoing {
         caller: &Caller,
         request: v1::SignalRequest,
         payload: Result<Bytes, ClientError>,
+        has_random_id: bool,
     ) -> Self {
         Self {
             caller: caller.clone(),
             request: payload.map(|payload| v1::SignalRequest { payload, ..request }),
+            has_random_id,
         }
     }
 
@@ -48,6 +51,7 @@ impl Outgoing {
         if let Ok(request) = &mut self.request {
             request.signal_id = id.into_id();
         }
+        self.has_random_id = false;
         self
     }
 
@@ -57,6 +61,9 @@ impl Outgoing {
     /// Returns the errors of [`Run::signal`](crate::Run::signal).
     pub async fn send(self) -> Result<Status, ClientError> {
         let mut request = self.request?;
+        if self.has_random_id {
+            warn_of_random_id_in_step(format_args!("sends signal {}", request.name), "cx.signal");
+        }
         let payloads = self.caller.payloads();
         payloads.encode("the signal", &mut request.payload)?;
         let reply = runs_service::signal(&self.caller, request).await?;

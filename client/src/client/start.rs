@@ -23,7 +23,7 @@ use super::{
 };
 use crate::{
     attribute::{self, ATTRIBUTES_MAX, Attribute},
-    call::{CallFuture, Caller, new_request_id},
+    call::{CallFuture, Caller, new_request_id, warn_of_random_id_in_step},
     debug::show_fields,
     digest::Encoded,
     error::{ClientError, RunError},
@@ -430,11 +430,19 @@ impl<O> Start<O> {
         if let Some(signal) = &mut request.signal {
             // A program that repeats a call under its key means the same signal.
             let key = Some(&request.request_id).filter(|key| !key.is_empty());
-            signal.signal_id = signal_id
-                .or_else(|| key.cloned())
-                .unwrap_or_else(new_request_id);
+            signal.signal_id = signal_id.or_else(|| key.cloned()).unwrap_or_else(|| {
+                warn_of_random_id_in_step(
+                    format_args!("sends signal {}", signal.name),
+                    "cx.signal",
+                );
+                new_request_id()
+            });
         }
         if request.request_id.is_empty() && !is_repeatable(request.if_ended()) {
+            if request.if_ended() == v1::IfEnded::NewGeneration {
+                let what = format_args!("requests a new generation of {}", request.workflow);
+                warn_of_random_id_in_step(what, "a detached run");
+            }
             request.request_id = new_request_id();
         }
         caller.payloads().encode_start(&mut request)?;

@@ -319,6 +319,7 @@ impl<I, O: Data> Future for Call<I, O> {
             operation.state.note_key_name(step, operation.digests);
             if let Some(body) = &mut operation.step_body {
                 body.pauses_if_unanswered = certainty::has_default_retries(step);
+                body.limits = Some(step.limits.clone());
             }
         }
         let refusal = self.operation.poll_refusal();

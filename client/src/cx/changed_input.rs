@@ -52,8 +52,8 @@ pub(crate) struct ChangedInput {
     pub(super) inputs: Inputs,
     /// What is reported unless the inputs fit.
     pub(super) divergence: Divergence,
-    /// The inputs of all items, if it is a map.
-    items: Option<Vec<Bytes>>,
+    /// The requested items, if it is a map.
+    items: Option<MapItems>,
     /// Whether a body on this worker gets the input. A closure has its own values.
     is_registered_step: bool,
     entry: u32,
@@ -112,7 +112,7 @@ impl Operation {
                 requested: journal::input_of(kind),
             },
             divergence,
-            items: items.map(|items| items.inputs.clone()),
+            items: items.cloned(),
             is_registered_step: matches!(
                 kind,
                 intent::Kind::Step(step) if !step.inline || step.step == builtin_steps::SIGNAL
@@ -159,10 +159,10 @@ impl WorkflowState {
     fn restore_input(&self, changed: &ChangedInput) -> Option<()> {
         let (step, entry) = (&changed.divergence.key.name, changed.entry);
         if let Some(requested) = &changed.items {
-            let inputs = items::restore(changed, requested)?;
+            let inputs = items::restore(changed, &requested.inputs)?;
             let items = MapItems {
-                step: step.clone(),
                 inputs,
+                ..requested.clone()
             };
             self.inner.borrow_mut().attach(entry, None, Some(items));
         } else if changed.is_registered_step

@@ -268,7 +268,14 @@ impl<I, O> MapCall<I, O> {
             return refusal.map(|failed| (failed.clone(), vec![Some(failed); self.inputs.len()]));
         }
         if !self.operation.has_begun() {
+            let limits = match &self.operation.kind {
+                Some(intent::Kind::Map(v1::MapIntent {
+                    step: Some(step), ..
+                })) => step.limits.clone(),
+                _ => Vec::new(),
+            };
             self.operation.begin(Some(MapItems {
+                limits,
                 step: self.operation.key.name.clone(),
                 inputs: std::mem::take(&mut self.inputs),
             }));

@@ -5,9 +5,11 @@ use std::ops::Range;
 use bytes::Bytes;
 
 /// The first item has the journal entry after that of the map.
+#[derive(Clone)]
 pub(super) struct MapItems {
     pub(super) step: String,
     pub(super) inputs: Vec<Bytes>,
+    pub(super) limits: Vec<String>,
 }
 
 impl MapItems {

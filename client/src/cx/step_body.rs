@@ -18,6 +18,8 @@ pub(crate) struct StepBody {
     pub(crate) caller: Span,
     /// The step is at most once, and has no retry policy of its own (`worker::unanswered`).
     pub(crate) pauses_if_unanswered: bool,
+    /// The limits that its call names. `None` if a node of an earlier release has assigned it.
+    pub(crate) limits: Option<Vec<String>>,
     pub(super) start: Arc<dyn Fn(StepCx) -> BoxFuture<'static, StepResult<Bytes>> + Send + Sync>,
 }
 
@@ -31,6 +33,7 @@ impl StepBody {
             item: None,
             caller: Span::none(),
             pauses_if_unanswered: false,
+            limits: None,
             start: Arc::new(start),
         }
     }

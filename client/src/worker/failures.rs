@@ -6,7 +6,7 @@ use holdfast_proto::v1::attempt_outcome::Kind;
 use parking_lot::Mutex;
 
 use super::assignment::Assignment;
-use crate::notice::FailedAttempt;
+use crate::notice::{self, FailedAttempt};
 
 /// How long a notice waits for the node. Nodes of earlier releases do not say what they have decided.
 const DECIDED_WITHIN: Duration = Duration::from_secs(2);
@@ -19,6 +19,7 @@ impl Failures {
     /// Announces an attempt if it has failed. If the retry policy decides what follows, the notice waits for the node.
     pub(super) fn add(&self, assignment: &Assignment, outcome: &Kind) {
         let (run, grant) = (&assignment.run, &assignment.grant);
+        warn_of_unnamed_limit(assignment, outcome);
         let failed = FailedAttempt::new(&run.run, &assignment.body, grant.attempt, outcome);
         let is_decided_by_policy = matches!(outcome, Kind::Retryable(_) | Kind::Panicked(_));
         let Some(failed) = failed.filter(|_| is_decided_by_policy) else {
@@ -44,5 +45,23 @@ impl Failures {
     /// Announces all attempts, because the answers of nodes are not read any more.
     pub(super) fn announce_all(&self) {
         self.0.lock().clear();
+    }
+}
+
+fn warn_of_unnamed_limit(assignment: &Assignment, outcome: &Kind) {
+    let body = &assignment.body;
+    if let (Kind::Throttled(throttled), Some(limits)) = (outcome, &body.limits)
+        && !limits.contains(&throttled.limit)
+    {
+        // A program may compute the key of a limit.
+        let family = throttled
+            .limit
+            .split_inclusive(':')
+            .next()
+            .unwrap_or_default();
+        notice::warning_once(&format!(
+            "step {} throttles limit {family}, which its call does not name, so only this step is retried and all others go on; add the limit to the call",
+            body.step
+        ));
     }
 }

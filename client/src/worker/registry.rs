@@ -127,6 +127,7 @@ impl Registry {
         let mut wrapped = wrap(&body.step, &create)(Bytes::new());
         wrapped.caller = body.caller;
         wrapped.pauses_if_unanswered = body.pauses_if_unanswered;
+        wrapped.limits = body.limits;
         wrapped
     }
 

@@ -1,6 +1,12 @@
 //! `Saver`: saves the progress, the values and the batches of one attempt in the cluster, and has the newest value.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use bytes::Bytes;
 use holdfast_proto::v1;
@@ -39,6 +45,8 @@ pub(crate) struct Saver {
     progress: Mutex<NewestProgress>,
     /// Saved by an earlier attempt, or by this one.
     newest: Mutex<Option<Bytes>>,
+    /// Whether this attempt has read or saved a value.
+    has_used_value: AtomicBool,
     /// The number of values that this attempt has saved. It is locked until the node has answered, so that no value
     /// overtakes another.
     count: AsyncMutex<u32>,
@@ -60,12 +68,20 @@ impl Saver {
             fence: grant.fence,
             progress: Mutex::default(),
             newest: Mutex::new(newest),
+            has_used_value: AtomicBool::new(false),
             count: AsyncMutex::new(0),
         }
     }
 
     pub(crate) fn newest(&self) -> Option<Bytes> {
+        self.has_used_value.store(true, Ordering::Relaxed);
         self.newest.lock().clone()
+    }
+
+    /// The value of an earlier attempt, unless this one has read or replaced it. It counts as read afterwards.
+    pub(crate) fn take_unread(&self) -> Option<Bytes> {
+        let has_used_value = self.has_used_value.swap(true, Ordering::Relaxed);
+        self.newest.lock().clone().filter(|_| !has_used_value)
     }
 
     /// Returns at once. Sends the progress now or a little later, unless a newer one replaces it until then. An empty one

@@ -38,6 +38,24 @@ async fn an_undo_keeps_to_the_rate_of_its_step() {
 }
 
 #[tokio::test]
+async fn a_run_that_goes_back_to_a_mark_waits_for_the_limit_of_its_undo() {
+    const REBOOK: Workflow<(), ()> = Workflow::new("rebook");
+    let rebook = async |cx: Cx, ()| {
+        let mark = cx.mark();
+        cx.step(RESERVE, ()).limit("erp").undo(RELEASE).await?;
+        Ok(cx.undo_to(mark).await?)
+    };
+    let cluster = TestCluster::new();
+    let client = cluster.client();
+    cluster
+        .spawn(agency(&client).workflow(REBOOK, rebook))
+        .await;
+    let begin = cluster.now();
+    client.start(REBOOK, "trip", ()).result().await.unwrap();
+    assert_eq!(cluster.now(), begin + SECOND);
+}
+
+#[tokio::test]
 async fn a_limit_that_nothing_declares_gets_one_warning() {
     logs::capture();
     let cluster = TestCluster::new();
@@ -59,4 +77,37 @@ async fn a_limit_that_nothing_declares_gets_one_warning() {
         "step reserve names limit car:a, which nothing declares, so it admits every step; add it to the limits of this worker",
     ];
     assert_eq!(lines, expected);
+}
+
+#[tokio::test]
+async fn a_step_that_throttles_a_limit_which_its_call_does_not_name_gets_a_warning() {
+    const CALL: Workflow<(), ()> = Workflow::new("call");
+    const ASK: Step<String, ()> = Step::new("ask");
+    let ask = async |cx: holdfast::StepCx, limit: String| match cx.attempt() {
+        1 => Err(holdfast::StepError::throttled(limit, SECOND)),
+        _ => Ok(()),
+    };
+    let call = async |cx: Cx, ()| {
+        for (local, remote, item) in [("api", "api", "api"), ("one", "two", "three")] {
+            cx.step(ASK, local.to_owned()).limit("api").await?;
+            let remote = cx.step(ASK, remote.to_owned()).queue("callers");
+            remote.limit("api").await?;
+            cx.map(ASK, [item.to_owned()]).limit("api").await?;
+        }
+        Ok(())
+    };
+    logs::capture();
+    let cluster = TestCluster::new();
+    let client = cluster.client();
+    let worker = Worker::new(&client, "callers").workflow(CALL, call);
+    cluster.spawn(worker.step(ASK, ask)).await;
+    client.start(CALL, "call", ()).result().await.unwrap();
+    let lines = logs::lines_of("");
+    let warned = lines.iter().filter_map(|line| {
+        line.split_once("step ask throttles limit ")?
+            .1
+            .split(',')
+            .next()
+    });
+    assert_eq!(warned.collect::<Vec<_>>(), ["one", "two", "three"]);
 }

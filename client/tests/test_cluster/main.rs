@@ -15,6 +15,7 @@ mod faults;
 mod folds;
 mod handlers;
 mod in_flight;
+mod limits;
 mod logs;
 mod many_steps;
 mod maps;

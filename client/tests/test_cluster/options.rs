@@ -194,16 +194,26 @@ async fn one_key_name_for_two_inputs_gets_a_warning() {
 }
 
 #[tokio::test]
-async fn a_step_that_sends_a_request_without_an_id_gets_a_warning() {
+async fn a_step_that_calls_a_client_without_an_id_gets_a_warning() {
     logs::capture();
     let cluster = TestCluster::new();
     let client = cluster.client();
-    let door = client.run_json("door");
+    let in_step = client.clone();
     let function = async move |cx: Cx, (): ()| {
-        let door = door.clone();
+        let client = in_step.clone();
         let send = move |_| {
-            let door = door.clone();
+            let client = client.clone();
             async move {
+                let door = client.run_json("door");
+                let start = |workflow| client.start_text(workflow, "lamp", "null");
+                drop(door.signal_text("ring", "null").id("first").await);
+                drop(door.signal_text("kick", "null").await);
+                drop(start("plain").await);
+                drop(
+                    start("again")
+                        .if_ended(holdfast::Ended::NewGeneration)
+                        .await,
+                );
                 drop(door.request_text("knock", "null").id("first").await);
                 drop(door.request_text("shout", "null").await);
                 Ok(())
@@ -218,6 +228,41 @@ async fn a_step_that_sends_a_request_without_an_id_gets_a_warning() {
     let log = [logs::lines_of(""), logs::lines_of("visit")]
         .concat()
         .join("\n");
-    assert!(log.contains("sends request shout without an ID"), "{log}");
-    assert!(!log.contains("sends request knock"), "{log}");
+    for wrong in ["request shout", "signal kick", "generation of again"] {
+        assert!(log.contains(&format!("{wrong} without an ID")), "{log}");
+    }
+    for right in ["request knock", "signal ring", "generation of plain"] {
+        assert!(!log.contains(right), "{log}");
+    }
+}
+
+#[tokio::test]
+async fn a_step_that_replaces_a_saved_value_without_reading_it_gets_a_warning() {
+    async fn poll(cx: holdfast::StepCx, reads: bool) -> holdfast::StepResult<()> {
+        if reads {
+            cx.saved::<u32>()?;
+        }
+        cx.save(&cx.attempt()).await?;
+        cx.save(&(10 * cx.attempt())).await?;
+        match cx.attempt() {
+            1 => Err(holdfast::StepError::retryable("the job is not done")),
+            _ => Ok(()),
+        }
+    }
+    let function = async |cx: Cx, (): ()| {
+        cx.run("careful-job", |cx| poll(cx, true)).await?;
+        Ok(cx.run("hasty-job", |cx| poll(cx, false)).await?)
+    };
+    logs::capture();
+    let cluster = TestCluster::new();
+    let client = cluster.client();
+    let worker = Worker::new(&client, "once").workflow(ONCE, function);
+    cluster.spawn(worker).await;
+    client.start(ONCE, "jobs", ()).result().await.unwrap();
+    let log = logs::lines_of("").join("\n");
+    assert!(
+        log.contains("step hasty-job replaces the saved value"),
+        "{log}"
+    );
+    assert!(!log.contains("step careful-job replaces"), "{log}");
 }

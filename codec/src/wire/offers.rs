@@ -546,6 +546,7 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
                 limit: !step.limits.is_empty(),
                 certainty: step.certainty != Certainty::AtLeastOnce,
             }),
+            limits: step.limits.iter().map(ToString::to_string).collect(),
             pause_if_unanswered: step.certainty == Certainty::AtMostOnce
                 && !step.retry.decides_on_retries(),
             progress: step.attempts.progress.clone().unwrap_or_default(),
@@ -584,6 +585,7 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
             key_asked: key(KeyPurpose::Step),
             progress: attempts.progress.clone().unwrap_or_default(),
             saved: attempts.saved_value().cloned().unwrap_or_default(),
+            limits: undo.limit_names().iter().map(ToString::to_string).collect(),
             step_asked: undo.step.to_string(),
             saved_by_step: undo.saved_by_step.clone().unwrap_or_default(),
             options: Some(v1::OptionsOfCall {

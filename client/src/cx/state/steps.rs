@@ -17,6 +17,7 @@ impl WorkflowState {
         let body = (self.find_step_body)(&items.step, input)?;
         Some(StepBody {
             item: Some(position),
+            limits: Some(items.limits.clone()),
             ..body
         })
     }

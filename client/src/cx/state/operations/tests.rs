@@ -67,6 +67,7 @@ fn a_withdrawn_map_is_open_until_its_items_have_stopped() {
     let items = MapItems {
         step: "resize".to_owned(),
         inputs: vec![Bytes::new(); 2],
+        limits: Vec::new(),
     };
     operations.set_items(1, items);
     operations.end(2, done());
