@@ -9,19 +9,18 @@ import json
 import secrets
 from collections import deque
 from typing import Any, NamedTuple
-from weakref import WeakSet
+from weakref import WeakKeyDictionary, WeakSet
 
-from .._context import log
+from .._context import log, warn_once
 from .._errors import Unsure
-from .._step.attempt import Attempt
+from .._host.pipe import Pipe
+from .._places import place_of
+from .._step.attempt import MARK_JSON, Attempt
 from .._values import BadValue, Converter, decode, send
 from .loops import warn_of_loop
 from .table import CLAIM, FINISH, UNCLAIM
 from .transaction import OWN_COMMIT, Transaction
 
-# The first attempt saves this before it writes. So an undo knows what a missing row means.
-# `common/src/once.rs` has the same value.
-MARK = "holdfast.once"
 _OUTPUT_BYTES_MAX = 32 << 20
 _STATES = ("done", "undone", "doubted")
 
@@ -29,6 +28,8 @@ _STATES = ("done", "undone", "doubted")
 _claimed = WeakSet[Attempt]()
 # A step with `from_start` saves no mark, so only its own worker knows that it has committed.
 _committed_keys = deque[str](maxlen=10_000)
+# Test clusters repeat their keys, so a row that this one has not inserted is from another.
+_keys_of_tests = WeakKeyDictionary[Pipe, set[str]]()
 
 
 class Options(NamedTuple):
@@ -45,7 +46,13 @@ class Claim:
         if attempt in _claimed:
             raise Unsure("it uses `once` twice, but has only one key; make each transaction a step of its own")
         _claimed.add(attempt)
+        attempt._has_used_once = True
         self.needs_mark = attempt.number == 1 and not attempt._is_undo and not options.from_start
+        if self.needs_mark and attempt._has_saved:
+            warn_once(
+                f"step {attempt.step} has saved a value, which `once` at {place_of()} replaces; "
+                "make the transaction a step of its own, or set from_start=True if the step has always used `once`"
+            )
         attempt._has_mark_without_row = not attempt._is_undo and not options.from_start
         self._attempt = attempt
         self._output_type = output_type
@@ -88,7 +95,19 @@ class Claim:
             raise self._conflict("says that the step was undone, as can happen after a restore")
         if digest != self._digest or not (attempt._is_undo or step == attempt.step):
             raise self._conflict(f"is from another call, of step {step}, as can happen after a restore")
+        if attempt._pipe.is_test:
+            self._warn_of_earlier_test()
         return self._needs_undo(transaction) if attempt._is_undo else self._state == self._claim
+
+    def _warn_of_earlier_test(self) -> None:
+        keys = _keys_of_tests.setdefault(self._attempt._pipe, set())
+        if self._state == self._claim:
+            keys.add(self._key)
+        elif self._key not in keys and not self._attempt._is_undo:
+            warn_once(
+                f"step {self._attempt.step} finds a row of an earlier test in holdfast_steps, so `once` skips its "
+                "code; test clusters repeat their keys, so empty the table before each test"
+            )
 
     def _needs_undo(self, transaction: Transaction) -> bool:
         if self._state == "undone":
@@ -101,7 +120,7 @@ class Claim:
                 attempt._give_output_of_step(self._output)
                 raise _OutputFound
             return True
-        has_mark = attempt._ask({"saved_by_step": {}}) == json.dumps(MARK)
+        has_mark = attempt._ask({"saved_by_step": {}}) == MARK_JSON
         if not has_output:
             self._set_state(transaction, "undone" if has_mark or self._options.from_start else "doubted")
             return False

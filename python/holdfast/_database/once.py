@@ -8,10 +8,12 @@ from .._context import current_attempt
 from .._definitions.signature import Signature, is_async, name_of
 from .._definitions.steps import Step
 from .._inputs import T
+from .._step.attempt import MARK
+from .._step.skipped_once import once_functions
 from .._time import Duration, ms
 from .._values import Converter, converter_for
 from .._values.hints import signature_of
-from .claim import MARK, Claim, Options
+from .claim import Claim, Options
 from .in_sqlalchemy import SessionTransaction
 from .libraries import Database, transaction_in
 from .transaction import NeedsIsolation
@@ -77,6 +79,7 @@ class _Once:
             del parameters[self._session_at : self._session_at + 1]
         wrapper: Any = wraps(self._function)(call_async if is_async(self._function) else call)
         wrapper.__signature__ = self._signature.replace(parameters=parameters)
+        once_functions.add(wrapper)
         return wrapper  # type: ignore[no-any-return]
 
     def _call(self, args: tuple[Any, ...], kwargs: dict[str, Any], session: Any) -> Any:

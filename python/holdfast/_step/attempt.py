@@ -21,6 +21,10 @@ from .emitter import PIECE_BYTES_MAX, Emitter
 from .helpers import Helpers
 from .threads import pause
 
+# The first attempt of a step with `once` saves this before it writes. So an undo knows what a missing row means.
+# `common/src/once.rs` has the same value.
+MARK = "holdfast.once"
+MARK_JSON = f'"{MARK}"'
 _RENEWAL_ARRIVES_WITHIN_S = 0.005
 
 
@@ -40,6 +44,7 @@ class Attempt:
 
     _found_output: str | None = None
     _has_new_input = False
+    _has_used_once = False
     # A step that catches the error of `once` completes without a row, so its undo must not find the mark of `once`.
     _has_mark_without_row = False
 
@@ -328,7 +333,7 @@ class Attempt:
         [name] = call
         self._converters[name] = converter_for(kind)
         text = self._ask(call)
-        return None if text is None else decode(text, self._converters[name])
+        return None if text is None or text == MARK_JSON else decode(text, self._converters[name])
 
     def _send(self, name: str, value: object) -> str:
         what = f"the {name} value of step {self.step}"

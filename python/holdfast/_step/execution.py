@@ -26,6 +26,7 @@ from .._time import Duration, ms
 from .._values import BadValue, converter_for, decode, dumps, send
 from .attempt import Attempt
 from .django import is_django_used
+from .skipped_once import warn_of_skipped_once
 from .threads import retire_thread, threads
 from .unanswered import is_unanswered
 from .variables import inherit_variables
@@ -248,6 +249,8 @@ class Execution:
             why = f"{cause} ({place_of_code(self._function)})" if isinstance(cause, BadValue) else describe(cause)
             answer = error_frame("unrecorded" if error is None else "retry", why)
         kind = answer["error"]["kind"] if "error" in answer else "done"
+        if self.attempt._is_undo and error is None and not self._replacement:
+            warn_of_skipped_once(self.attempt, self._function)
         log.debug("%s", _OUTCOMES.get(kind, kind))
         helpers = self.attempt._note_return()
         if helpers is None:

@@ -5,19 +5,15 @@
 
 import { createHash, randomUUID } from "node:crypto";
 import { Unsure } from "../errors.ts";
-import { log } from "../log.ts";
-import type { RunningAttempt } from "../step/running-attempt.ts";
+import type { Pipe } from "../host/pipe.ts";
+import { log, warnOnce } from "../log.ts";
+import { MARK, type RunningAttempt } from "../step/running-attempt.ts";
 import { BadValue, decode, encodeOutput } from "../values/index.ts";
 import { isPlainObject } from "../values/kinds.ts";
 import { type Database, isTrusted, trusted } from "./libraries.ts";
 import { warnOfLoop } from "./loops.ts";
 import { CLAIM, FINISH, IS_SAME_TRANSACTION, type Query, UNCLAIM } from "./table.ts";
 
-/**
- * The first attempt saves this before it writes. So an undo knows what a missing row means. common/src/once.rs has the
- * same value.
- */
-const MARK = "holdfast.once";
 const OUTPUT_BYTES_MAX = 32 << 20;
 const KEYS_REMEMBERED_MAX = 10_000;
 
@@ -25,6 +21,8 @@ const KEYS_REMEMBERED_MAX = 10_000;
 const claimed = new WeakSet<RunningAttempt>();
 /** A step with `fromStart` saves no mark, so only its own worker knows that it has committed. */
 const committedKeys = new Set<string>();
+/** Test clusters repeat their keys, so a row that this one has not inserted is from another. */
+const keysOfTests = new WeakMap<Pipe, Set<string>>();
 
 interface Options {
   fromStart: boolean;
@@ -77,6 +75,12 @@ export class Claim {
       this.#stepHasOutput = (await this.#attempt.readText("output_of_step")) !== null;
       this.#stepHasMark = (await this.#attempt.readText("saved_by_step")) === JSON.stringify(MARK);
     } else if (this.#attempt.number === 1 && !this.#options.fromStart) {
+      if (this.#attempt.hasSaved) {
+        this.#warn(
+          "has saved a value, which `once` replaces; " +
+            "make the transaction a step of its own, or set fromStart if the step has always used `once`",
+        );
+      }
       await this.#attempt.save(MARK);
     }
   }
@@ -98,7 +102,25 @@ export class Claim {
     if (!row.name.includes(":")) this.#table = row.name; // a colon would begin a parameter
     this.#state = row.state;
     this.#output = row.output?.slice("=".length) ?? null;
+    if (this.#attempt.pipe.options.isTest) this.#warnOfEarlierTest();
     return this.#isUndo ? await this.#needsUndo(query) : row.state === this.#claim;
+  }
+
+  #warnOfEarlierTest(): void {
+    const { pipe } = this.#attempt;
+    const keys = keysOfTests.get(pipe) ?? new Set();
+    if (this.#state === this.#claim) {
+      keysOfTests.set(pipe, keys.add(this.#key));
+    } else if (!keys.has(this.#key) && !this.#isUndo) {
+      this.#warn(
+        "finds a row of an earlier test in holdfast_steps, so `once` skips its code; " +
+          "test clusters repeat their keys, so empty the table before each test",
+      );
+    }
+  }
+
+  #warn(what: string): void {
+    warnOnce(`step ${this.#attempt.step} at ${this.#attempt.definition.place} ${what}`);
   }
 
   async #refuseAutocommit(query: Query): Promise<void> {

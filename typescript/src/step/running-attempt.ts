@@ -13,6 +13,11 @@ import { BadValue, decode, decodeInput, encode, type Schema } from "../values/in
 import type { Attempt } from "./attempt.ts";
 import { Emitter } from "./emitter.ts";
 
+/**
+ * The first attempt of a step with `once` saves this before it writes. So an undo knows what a missing row means.
+ * common/src/once.rs has the same value.
+ */
+export const MARK = "holdfast.once";
 /** A longer timer of Node would fire at once. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
@@ -99,6 +104,10 @@ export class RunningAttempt implements Attempt {
   /** The end of the lease by the clock of `monotonicMs`. */
   get leaseEndMs(): number {
     return this.#leaseEndMs;
+  }
+
+  get hasSaved(): boolean {
+    return this.#lastSave !== undefined;
   }
 
   get hasEnded(): boolean {
@@ -254,7 +263,7 @@ export class RunningAttempt implements Attempt {
 
   async #read<T>(name: string, schema: Schema<T> | undefined): Promise<T | undefined> {
     const text = await this.readText(name);
-    return text === null ? undefined : decode(text, schema);
+    return text === null || text === JSON.stringify(MARK) ? undefined : decode(text, schema);
   }
 
   async #tell(call: wire.AttemptCall): Promise<void> {
