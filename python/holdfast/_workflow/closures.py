@@ -5,13 +5,19 @@ see its last value.
 """
 
 import dis
+from collections import defaultdict
 from collections.abc import Callable, Hashable
 from contextlib import suppress
 from functools import cache
+from itertools import chain, islice
+from operator import is_not
 from types import CellType, CodeType, FunctionType
 from typing import Any
 
 from .._definitions.steps import Step
+
+# A loop may pass one long list to thousands of calls.
+_ITEMS_WATCHED_MAX = 16
 
 
 class Closure(Step[Any, Any]):
@@ -27,6 +33,12 @@ class Closure(Step[Any, Any]):
             for variable in self._cells.keys() - _assigned_in(code):
                 with suppress(ValueError):  # it has no value yet
                     self._values[variable] = self._cells[variable].cell_contents
+        self.first_items = {name: items for name, value in self._values.items() if (items := _first_items(value))}
+        """What the lists and dictionaries among these values began with at the call."""
+
+    def variables_with_lost_items(self) -> list[str]:
+        """New items at the end do not count, because branches often collect their results in one list."""
+        return sorted(name for name, items in self.first_items.items() if _has_lost(self._values[name], items))
 
     def changed_variables(self) -> list[str]:
         return sorted(name for name, value in self._values.items() if not _holds(self._cells[name], value))
@@ -82,6 +94,21 @@ def _holds(cell: CellType, value: object) -> bool:
         return cell.cell_contents is value
     except ValueError:  # the variable was deleted
         return False
+
+
+def _first_items(value: Any) -> tuple[object, ...] | None:
+    """Runs no code of the program, as the methods of a subclass would be."""
+    if type(value) is list:
+        return tuple(value[:_ITEMS_WATCHED_MAX])
+    if type(value) in (dict, defaultdict):
+        with suppress(RuntimeError):  # a step changes it in another thread
+            return tuple(chain.from_iterable(islice(value.items(), _ITEMS_WATCHED_MAX)))
+    return None
+
+
+def _has_lost(value: object, earlier: tuple[object, ...]) -> bool:
+    items = _first_items(value)
+    return items is not None and (len(items) < len(earlier) or any(map(is_not, earlier, items)))
 
 
 @cache

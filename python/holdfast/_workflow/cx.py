@@ -1049,7 +1049,7 @@ class Cx:
             if input_type:
                 self._function.note_input_type(started._op, input_type)
             if closure:
-                closure.has_begun = True
+                self._function.oversights.note_begin(closure, at)
                 self._function.closures[started._op] = closure, copy_context()
             return await started
 

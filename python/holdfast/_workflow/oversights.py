@@ -22,6 +22,8 @@ class Oversights:
         """The coroutines of operations that have not begun, by the `id` of their actions."""
         self.loops: Loops | None = None
         """Exists from the first call of `cx.run` on."""
+        self._beginning: dict[Closure, str] = {}
+        """The calls of `cx.run` that begin in this turn and use a list or a dictionary, with their places."""
         self._reports: list[wire.Action] = []
         self._reported: set[str] = set()
         self._snapshot: Callable[[], object] | None = None
@@ -44,8 +46,17 @@ class Oversights:
         self.loops = self.loops or Loops()
         self.loops.add(closure, input)
 
+    def note_begin(self, closure: Closure, at: str) -> None:
+        closure.has_begun = True
+        if closure.first_items:
+            self._beginning[closure] = at
+
     def note_end(self, closure: Closure, at: str) -> None:
-        for name in closure.changed_variables():
+        self._beginning.pop(closure, None)
+        self._warn_of_variables(closure.changed_variables(), at)
+
+    def _warn_of_variables(self, names: list[str], at: str) -> None:
+        for name in names:
             why = f"it has changed before the step has ended, so an attempt may see a later value; {_PASS_AS_INPUT}"
             self.warn(f"variable {name} of cx.run at {at}", why)
 
@@ -58,6 +69,9 @@ class Oversights:
             self._has_state_changed = self._read_state() != self._state_after_turn
 
     def end_turn(self, *, has_returned: bool, has_closures: bool) -> list[wire.Action]:
+        while self._beginning:  # after this turn, a change may come from the step itself
+            closure, at = self._beginning.popitem()
+            self._warn_of_variables(closure.variables_with_lost_items(), at)
         warnings, self._reports = self._reports, []
         if self.loops:
             self.loops.end_turn()
