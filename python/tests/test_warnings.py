@@ -1,12 +1,15 @@
 """Code that completes, and yet doubles or loses something, gets a warning at its first run."""
 
+import asyncio
 import socket
 import sqlite3
 from collections.abc import Callable
 from contextlib import closing
 from dataclasses import dataclass
+from typing import Any, Literal, TypedDict
 
 import pytest
+from pydantic import BaseModel
 
 import holdfast as hf
 from holdfast.testing import Cluster
@@ -132,3 +135,115 @@ def test_a_heartbeat_needs_three_seconds(holdfast: Cluster, caplog: pytest.LogCa
     holdfast.serve(report)
     holdfast.start(report, "run").result()
     assert ("step render has a heartbeat of less than 3 s" in caplog.text) == (seconds < 3)
+
+
+@pytest.mark.parametrize(
+    ("change", "warns"),
+    [("clear", True), ("overwrite", True), ("append", False), ("clear later", False), ("clear in the step", False)],
+)
+def test_a_workflow_must_not_take_away_what_a_function_of_cx_run_has_yet_to_read(
+    holdfast: Cluster, caplog: pytest.LogCaptureFixture, change: str, warns: bool
+) -> None:
+    @hf.workflow
+    async def import_rows(cx: hf.Cx) -> None:
+        batch, row = ["tea"], {"count": 1}
+        save = cx.run("save", lambda: batch.clear() if change == "clear in the step" else f"{batch[:1]} {row}")
+        if change == "clear":
+            batch.clear()
+        if change == "overwrite":
+            row["count"] = 2
+        if change in ("clear", "append"):
+            batch.append("milk")
+        await asyncio.gather(save)
+        batch.clear()
+        await cx.sleep(1)
+
+    holdfast.serve(import_rows)
+    holdfast.start(import_rows, "run").result()
+    found = [warning.left_out.partition(":")[0] for warning in holdfast.run("run").describe().warnings]
+    assert found == [f"variable {'row' if change == 'overwrite' else 'batch'} of cx.run at {__file__}"] * warns
+
+
+@dataclass
+class Paid:
+    cents: int
+
+
+@dataclass
+class Refunded:
+    cents: int
+
+
+@dataclass
+class Tipped:
+    cents: int
+    waiter: str = ""
+
+
+@dataclass
+class Sent:
+    kind: Literal["sent"] = "sent"
+
+
+@dataclass
+class Lost:
+    kind: Literal["lost"] = "lost"
+
+
+class Opened(BaseModel):
+    door: int
+
+
+class Closed(BaseModel):
+    door: int
+
+
+class Locked(BaseModel):
+    key: int
+
+
+class On(BaseModel):
+    kind: Literal["on"]
+
+
+class Off(BaseModel):
+    kind: Literal["off"]
+
+
+class Width(TypedDict):
+    mm: int
+
+
+class Height(TypedDict):
+    mm: int
+
+
+@pytest.mark.parametrize(
+    ("union", "value", "has_type", "warning"),
+    [
+        (Paid | Refunded, Refunded(5), False, "as Paid, although it may be meant as Refunded"),
+        (Opened | Closed, Closed(door=1), False, "as Opened, although it may be meant as Closed"),
+        (Paid | Refunded, Refunded(5), True, ""),
+        (Paid | Refunded | Tipped, Tipped(5), False, ""),
+        (Paid | Tipped, Paid(5), False, ""),
+        (Sent | Lost, Lost(), False, ""),
+        (Opened | Locked, Opened(door=1), False, ""),
+        (On | Off, Off(kind="off"), False, ""),
+        (Width | Height, {"mm": 1}, False, ""),
+    ],
+)
+def test_a_value_without_a_mark_has_to_fit_only_one_member_of_its_union(
+    holdfast: Cluster, caplog: pytest.LogCaptureFixture, union: Any, value: object, has_type: bool, warning: str
+) -> None:
+    event = hf.Signal[union]("event")
+
+    @hf.workflow
+    async def listen(cx: hf.Cx) -> None:
+        await cx.wait(event)
+
+    holdfast.serve(listen)
+    run = holdfast.start(listen, "run")
+    run.signal(event if has_type else "event", value)
+    run.result()
+    assert ("without a mark" in caplog.text) == bool(warning)
+    assert warning in caplog.text

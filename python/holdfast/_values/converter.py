@@ -31,6 +31,8 @@ class Reading:
     has_digits: bool = False
     has_used_digits: bool = False
     """A `Decimal` has got digits that release 0.2.0 did not give it."""
+    is_trial: bool = False
+    """A sender finds out whether the value needs a mark."""
 
     def parse_float(self, text: str) -> float:
         number = float(text)

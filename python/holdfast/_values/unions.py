@@ -1,16 +1,19 @@
 """The converters of unions, and of aliases, which may lead back to themselves."""
 
+import dataclasses
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from functools import cached_property
 from itertools import combinations
 from typing import Any
 
+from .._context import warn_once
 from . import marks
 from .compare import is_same
 from .converter import Converter, Reading, Shape, kind_of
 from .declared import or_null
 from .errors import BadValue
+from .models import is_model
 from .plain import Writing
 from .scalars import Primitive, Untyped
 
@@ -74,6 +77,12 @@ class Union(Converter):
         return [(one, other) for one, other in pairs_of_kind if not (one.is_verbatim and other.is_verbatim)]
 
     @cached_property
+    def _twins(self) -> dict[Converter, Converter]:
+        """For a class, a later one that only a mark can tell from it."""
+        records = [(one, other) for one, other in self._overlaps if one.is_record and one.cls is not other.cls]
+        return {one: other for one, other in records if _have_same_fields(one.cls, other.cls)}
+
+    @cached_property
     def _by_name(self) -> dict[str, Converter]:
         counts = Counter(member.name for member in self._members)
         seen = Counter[str]()
@@ -116,7 +125,8 @@ class Union(Converter):
         if first is member and not looks_marked:
             return True
         try:
-            return is_same(self.read(plain, Reading(has_marks=True)), member.read(plain, Reading(has_marks=True)))
+            arrived = self.read(plain, Reading(has_marks=True, is_trial=True))
+            return is_same(arrived, member.read(plain, Reading(has_marks=True, is_trial=True)))
         except Exception:  # a constructor may raise anything
             return False
 
@@ -135,10 +145,22 @@ class Union(Converter):
         errors = []
         for member in self._order_for(plain) if self._overlaps or kind_of(plain) in self._primitives else self._members:
             try:
-                return member.read(plain, reading)
+                value = member.read(plain, reading)
             except BadValue as error:
                 errors.append(error)
+                continue
+            if member in self._twins and not reading.is_trial:
+                self._warn_of_twin(member)
+            return value
         raise max(errors, key=lambda error: len(error.path))
+
+    def _warn_of_twin(self, member: Converter) -> None:
+        twin = self._twins[member]
+        warn_once(
+            f"the union {self.name} reads a value without a mark as {member.name}, although it may be meant as "
+            f"{twin.name}, which has the same fields; that is wrong if its sender does not know the union, or has "
+            f"another order of members; give each class in module {member.cls.__module__} a field with its own Literal"
+        )
 
     def _read_marked(self, plain: dict[str, Any], reading: Reading) -> Any:
         name = plain[marks.CLASS]
@@ -164,6 +186,19 @@ class Union(Converter):
         others = [member for member in self._members if member.cls is not type(None)]
         is_optional = len(others) == 1 < len(self._members)
         return or_null(others[0].declared(depth)) if is_optional else self.shape(depth)
+
+
+def _have_same_fields(one: type, other: type) -> bool:
+    fields = _fields_of(one)
+    return fields is not None and fields == _fields_of(other)
+
+
+def _fields_of(cls: Any) -> dict[str, object] | None:
+    if dataclasses.is_dataclass(cls):
+        return {field.name: field.type for field in dataclasses.fields(cls)}
+    if is_model(cls):
+        return {name: (info.annotation, info.alias, info.metadata) for name, info in cls.model_fields.items()}
+    return None
 
 
 def _carries(member: Converter, value: Any, writing: Writing) -> bool:
