@@ -50,7 +50,7 @@ fn operation(kind: OperationKind) -> Operation {
 
 fn kinds() -> [OperationKind; 2] {
     [
-        OperationKind::Map(map_spec()),
+        OperationKind::Map(Box::new(map_spec())),
         OperationKind::Fold(bytes("{\"round\":1000}")),
     ]
 }

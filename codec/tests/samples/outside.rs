@@ -38,7 +38,11 @@ pub fn commands() -> Vec<Command> {
         refusal: None,
         timeout: Some(Millis(9_000)),
     };
-    let kinds = [wait(), OperationKind::Child(child), OperationKind::Map(map)];
+    let kinds = [
+        wait(),
+        OperationKind::Child(child),
+        OperationKind::Map(Box::new(map)),
+    ];
     let operation = |(number, kind)| Operation {
         number: OperationNo(number),
         key: step_key(),

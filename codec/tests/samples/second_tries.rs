@@ -246,10 +246,10 @@ fn journal_of_second_try() -> (Key, Row) {
         inherited_key: Some(Arc::new(key_source())),
         ..StepSpec::new(name("request.deposit"), bytes("500"))
     });
-    let map = OperationKind::Map(MapSpec {
+    let map = OperationKind::Map(Box::new(MapSpec {
         inherited_keys: item_keys(),
         ..map_spec()
-    });
+    }));
     let operations = (3..).zip([step, map]).map(|(number, kind)| Operation {
         number: OperationNo(number),
         key: step_key(),

@@ -199,7 +199,8 @@ pub enum OperationKind {
     Step(StepSpec),
     /// Starts another run.
     Child(ChildSpec),
-    Map(MapSpec),
+    /// It is boxed, because it would make every operation larger.
+    Map(Box<MapSpec>),
     Timer(TimerSpec),
     /// Waits for a signal.
     Wait {

@@ -212,7 +212,7 @@ impl EndedOperations {
                 run: spec.run.clone(),
             },
             OperationKind::Map(spec) => Kind::Map {
-                spec: Box::new(spec.clone()),
+                spec: spec.clone(),
                 items: Vec::new(),
             },
             OperationKind::Withdraw(withdrawal) => {

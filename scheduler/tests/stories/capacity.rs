@@ -256,7 +256,7 @@ fn a_run_that_finds_no_room_for_its_first_step_returns_to_the_cluster() {
 
 #[test]
 fn the_items_of_a_map_stay_on_their_worker_and_count_against_its_capacity() {
-    let mut fleet = backlog(1, &vec![vec![OperationKind::Map(map(7, 5))]]);
+    let mut fleet = backlog(1, &vec![vec![OperationKind::Map(Box::new(map(7, 5)))]]);
     let (own, other) = (fleet.worker(2), fleet.worker(8));
     for _ in 0..6 {
         assert_eq!((fleet.attempts_at(own), fleet.attempts_at(other)), (2, 0));

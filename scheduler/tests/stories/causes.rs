@@ -316,7 +316,11 @@ fn a_run_counts_once_however_many_of_its_items_fail() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    story.advance(&mut driver, vec![], vec![OperationKind::Map(map(3, 3))]);
+    story.advance(
+        &mut driver,
+        vec![],
+        vec![OperationKind::Map(Box::new(map(3, 3)))],
+    );
     let results = vec![driver.failed(1), driver.failed(2)];
     story.advance(&mut driver, results, vec![]);
     let (.., group) = causes(&story, &Reader::default()).remove(0);

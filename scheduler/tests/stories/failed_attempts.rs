@@ -155,7 +155,11 @@ fn a_run_keeps_a_thousand_failed_attempts_of_all_its_steps() {
         settle: true,
         ..map(1_020, 10)
     };
-    story.advance(&mut driver, vec![], vec![OperationKind::Map(items)]);
+    story.advance(
+        &mut driver,
+        vec![],
+        vec![OperationKind::Map(Box::new(items))],
+    );
     for first in (1..=1_020).step_by(10) {
         let results = (first..first + 10).map(|item| driver.result(item, declined()));
         let results = results.collect();

@@ -32,10 +32,10 @@ pub fn limited_on(queue: &str) -> OperationKind {
 }
 
 pub fn limited_map(items: u32) -> OperationKind {
-    OperationKind::Map(MapSpec {
+    OperationKind::Map(Box::new(MapSpec {
         step: limited_spec(),
         ..map(items, items)
-    })
+    }))
 }
 
 pub fn stripe_of(fleet: &Fleet) -> Limit {

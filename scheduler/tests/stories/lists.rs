@@ -275,7 +275,10 @@ fn a_map_is_shown_with_its_progress_and_the_next_retry_of_an_item() {
     let mut mails = map(3, 3);
     mails.settle = true;
     mails.step.limits = vec![erp.clone()];
-    let operations = vec![OperationKind::Record(bytes("1")), OperationKind::Map(mails)];
+    let operations = vec![
+        OperationKind::Record(bytes("1")),
+        OperationKind::Map(Box::new(mails)),
+    ];
     story.advance(&mut driver, vec![], operations);
     let refused = AttemptOutcome::Terminal {
         code: "NO".into(),

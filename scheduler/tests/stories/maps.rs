@@ -28,7 +28,7 @@ fn begin(map: MapSpec) -> (Story, RunId, SessionId, Driver) {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    story.advance(&mut driver, vec![], vec![OperationKind::Map(map)]);
+    story.advance(&mut driver, vec![], vec![OperationKind::Map(Box::new(map))]);
     (story, id, worker, driver)
 }
 
@@ -101,7 +101,10 @@ fn only_the_journal_has_the_input_of_a_map() {
     let (story, id, _, _) = begin(map(3, 1));
     assert!(story.live_run(&id).maps[0].spec.step.input.is_empty());
     let rows = story.journal(&id);
-    assert_eq!(rows[0].operations[0].kind, OperationKind::Map(map(3, 1)));
+    assert_eq!(
+        rows[0].operations[0].kind,
+        OperationKind::Map(Box::new(map(3, 1)))
+    );
 }
 
 #[test]
@@ -171,7 +174,7 @@ fn the_outcomes_of_many_maps_leave_room_in_the_row_of_their_run() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let maps = vec![OperationKind::Map(map(2, 1)); 20];
+    let maps = vec![OperationKind::Map(Box::new(map(2, 1))); 20];
     story.advance(&mut driver, vec![], maps);
     for first_item in (1..60).step_by(3) {
         let output = AttemptOutcome::Done(bytes(&"7".repeat(40_000)));
@@ -193,7 +196,7 @@ fn a_worker_without_free_slots_gets_items_but_no_steps() {
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
     let operations = vec![
-        OperationKind::Map(map(2, 2)),
+        OperationKind::Map(Box::new(map(2, 2))),
         OperationKind::Step(step("ship")),
     ];
     let advance = Advance {
@@ -242,7 +245,11 @@ fn only_one_item_waits_for_a_limit() {
     story.send(set(ONE_AT_A_TIME, "1"));
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    story.advance(&mut driver, vec![], vec![OperationKind::Map(limited())]);
+    story.advance(
+        &mut driver,
+        vec![],
+        vec![OperationKind::Map(Box::new(limited()))],
+    );
     assert_eq!(granted(&driver), [1]);
     assert_eq!(story.live_run(&id).open.len(), 2);
     let reply = end_items(&mut story, &mut driver, &[1]);
@@ -331,7 +338,7 @@ fn a_restart_from_a_step_does_not_keep_a_map_that_ended_later() {
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
     let operations = vec![
-        OperationKind::Map(map(1, 1)),
+        OperationKind::Map(Box::new(map(1, 1))),
         OperationKind::Step(step("ship")),
     ];
     story.advance(&mut driver, vec![], operations);
@@ -349,7 +356,7 @@ fn maps_that_are_too_large_or_cannot_run_are_refused_by_name() {
         let worker = story.worker("w1");
         let id = story.start("order-1");
         let mut driver = story.drive(&id, worker);
-        match story.advance(&mut driver, vec![], vec![OperationKind::Map(map)]) {
+        match story.advance(&mut driver, vec![], vec![OperationKind::Map(Box::new(map))]) {
             Reply::Rejected(rejected) => rejected.to_string(),
             other => panic!("{other:?}"),
         }

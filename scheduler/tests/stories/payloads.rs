@@ -254,7 +254,7 @@ fn a_fold_deletes_large_payloads_except_those_that_undos_need() {
 
 #[test]
 fn the_output_of_an_item_of_a_map_can_be_as_large_as_that_of_a_step() {
-    let map = OperationKind::Map(MapSpec {
+    let map = OperationKind::Map(Box::new(MapSpec {
         step: step("resize"),
         items: 1,
         in_flight_max: 1,
@@ -262,7 +262,7 @@ fn the_output_of_an_item_of_a_map_can_be_as_large_as_that_of_a_step() {
         enough: None,
         tolerated: None,
         inherited_keys: Vec::new(),
-    });
+    }));
     let (mut story, mut driver) = with_step(map);
     let before = story.live_run(&driver.run).journal.bytes;
     let done = large_result(&driver, 1);

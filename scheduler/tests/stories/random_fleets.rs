@@ -99,7 +99,7 @@ impl History {
             ..limited_spec()
         };
         match self.below(5) {
-            0 => return vec![OperationKind::Map(MapSpec { step, ..map(4, 3) })],
+            0 => return vec![OperationKind::Map(Box::new(MapSpec { step, ..map(4, 3) }))],
             1 => step.movable = true,
             2 => step.queue = Some(name("other")),
             _ => {}

@@ -148,7 +148,11 @@ fn a_map_goes_on_with_the_items_that_have_no_output() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    story.advance(&mut driver, vec![], vec![OperationKind::Map(map(6, 4))]);
+    story.advance(
+        &mut driver,
+        vec![],
+        vec![OperationKind::Map(Box::new(map(6, 4)))],
+    );
     let results = vec![driver.done(1), driver.done(3), driver.result(2, refused())];
     story.advance(&mut driver, results, vec![]);
     let stopped = driver.result(4, AttemptOutcome::Stopped);

@@ -54,7 +54,7 @@ fn an_item_of_a_map_is_listed_with_its_position() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let operations = vec![charge(), OperationKind::Map(map(2, 2))];
+    let operations = vec![charge(), OperationKind::Map(Box::new(map(2, 2)))];
     story.advance(&mut driver, vec![], operations);
     let (page, _) = steps::list(&story.rows, StepFilter::All, story.now, &None, 9).unwrap();
     let listed = page.iter().map(|step| (step.open.operation.0, step.item));

@@ -29,7 +29,7 @@ fn story_with_four_runs() -> Story {
     story.send(set(ONE_AT_A_TIME, "1"));
     let id = story.start("order-3");
     let mut driver = story.drive(&id, worker);
-    let operations = vec![OperationKind::Map(map(3, 2)), limited()];
+    let operations = vec![OperationKind::Map(Box::new(map(3, 2))), limited()];
     story.advance(&mut driver, vec![], operations);
 
     let id = story.start_with_key("order-1", "ada");

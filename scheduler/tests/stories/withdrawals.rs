@@ -97,7 +97,7 @@ fn a_child_run_that_lost_a_race_goes_on_after_a_person_has_restarted_it() {
 
 #[test]
 fn a_map_that_lost_a_race_begins_no_item_and_ends_after_those_in_progress() {
-    let items = OperationKind::Map(map(5, 2));
+    let items = OperationKind::Map(Box::new(map(5, 2)));
     let (mut story, id, _, mut driver) = one_second_after(vec![items, sleep(1_000)]);
     story.advance(&mut driver, vec![], vec![withdraw(&[0], &[])]);
     let is_stop = |effect: &&Effect| matches!(effect, Effect::Stop { .. });
@@ -117,7 +117,7 @@ fn an_item_of_a_map_that_lost_a_race_is_not_tried_again_and_pauses_nothing() {
     let mut items = map(5, 2);
     items.step.retry.max_attempts = Some(1);
     let (mut story, id, _, mut driver) =
-        one_second_after(vec![OperationKind::Map(items), sleep(1_000)]);
+        one_second_after(vec![OperationKind::Map(Box::new(items)), sleep(1_000)]);
     story.advance(&mut driver, vec![], vec![withdraw(&[0], &[])]);
     let failed = vec![driver.failed(1), driver.failed(2)];
     story.advance(&mut driver, failed, vec![]);
@@ -127,7 +127,7 @@ fn an_item_of_a_map_that_lost_a_race_is_not_tried_again_and_pauses_nothing() {
 
 #[test]
 fn an_item_is_withdrawn_only_together_with_its_map() {
-    let items = OperationKind::Map(map(2, 2));
+    let items = OperationKind::Map(Box::new(map(2, 2)));
     let (mut story, id, _, mut driver) = one_second_after(vec![items, sleep(1_000)]);
     story.advance(&mut driver, vec![], vec![withdraw(&[1], &[])]);
     let is_stop = |effect: &Effect| matches!(effect, Effect::Stop { .. });
@@ -207,7 +207,7 @@ fn one_command_withdraws_only_some_of_the_child_runs_since_a_mark() {
 
 #[test]
 fn a_map_since_the_mark_ends_before_the_workflow_continues() {
-    let items = OperationKind::Map(map(5, 1));
+    let items = OperationKind::Map(Box::new(map(5, 1)));
     let (mut story, id, _, mut driver) = one_second_after(vec![items, sleep(1_000)]);
     story.advance(&mut driver, vec![], vec![undo_to(0)]);
     assert_eq!(story.live_run(&id).open.len(), 2, "an item and the request");

@@ -26,7 +26,7 @@ fn on_queue() -> StepSpec {
 
 /// Returns a map over three items, of which two may be in progress.
 fn map() -> OperationKind {
-    OperationKind::Map(MapSpec {
+    OperationKind::Map(Box::new(MapSpec {
         step: step("mail"),
         items: 3,
         in_flight_max: 2,
@@ -34,7 +34,7 @@ fn map() -> OperationKind {
         enough: None,
         tolerated: None,
         inherited_keys: Vec::new(),
-    })
+    }))
 }
 
 /// Allows only one attempt. When it fails, the run is paused.

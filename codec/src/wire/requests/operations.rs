@@ -36,7 +36,7 @@ pub(super) fn operation(operation: v1::Intent) -> Checked<Operation> {
     let kind = match required("intent", operation.kind)? {
         Kind::Step(step) => OperationKind::Step(step_spec(step)?),
         Kind::Child(child) => OperationKind::Child(child_spec(child)?),
-        Kind::Map(map) => OperationKind::Map(map_spec(map)?),
+        Kind::Map(map) => OperationKind::Map(Box::new(map_spec(map)?)),
         Kind::Timer(timer) if timer.at_unix_ms != 0 => {
             OperationKind::Timer(TimerSpec::At(Timestamp(timer.at_unix_ms)))
         }

@@ -451,7 +451,7 @@ impl Choices {
                 16 | 17 => self.entity_operation(),
                 14 | 15 => self.request_or_stream_operation(),
                 13 => OperationKind::Fold(self.bytes()),
-                12 => OperationKind::Map(self.map_spec()),
+                12 => OperationKind::Map(Box::new(self.map_spec())),
                 11 => OperationKind::Child(self.child_spec()),
                 10 => OperationKind::UndoTo(self.operation_no()),
                 9 => OperationKind::Withdraw(Withdrawal {

@@ -113,7 +113,7 @@ fn accept_one<R: Rows>(
         OperationKind::Step(spec) => return open_step(context, run, operation, spec, leftover),
         OperationKind::Child(spec) => return start_child(context, run, operation, spec, leftover),
         OperationKind::Map(spec) => {
-            let map = Map::new(operation.number, operation.key.clone(), spec.clone());
+            let map = Map::new(operation.number, operation.key.clone(), (**spec).clone());
             run.maps.push(map);
         }
         OperationKind::Timer(spec) => return Ok(open_timer(context, run, operation, *spec)),

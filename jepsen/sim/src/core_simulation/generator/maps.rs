@@ -15,7 +15,7 @@ impl Generator {
         if !self.swarm.has_maps() || self.dice.chance(50) {
             return OperationKind::Step(step);
         }
-        OperationKind::Map(self.map_spec(step))
+        OperationKind::Map(Box::new(self.map_spec(step)))
     }
 
     fn map_spec(&mut self, step: StepSpec) -> MapSpec {
@@ -56,6 +56,6 @@ impl Generator {
             1 => map.in_flight_max = bounds::ITEMS_IN_FLIGHT_MAX + 1,
             _ => map.in_flight_max = 0,
         }
-        OperationKind::Map(map)
+        OperationKind::Map(Box::new(map))
     }
 }
