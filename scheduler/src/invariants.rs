@@ -39,7 +39,7 @@ use crate::{
         cluster_call::{ClusterPart, Day},
         run::{Mode, OpenKind, Question, ResumeState, Run},
         schedule::ScheduleState,
-        step::Step,
+        step::{PendingUndo, Step},
     },
     views::{self, AnyRun, Summary},
 };
@@ -550,7 +550,7 @@ fn check_limits<R: ReadRows + ?Sized>(
             }
         }
         let undos = run.undos.iter().filter(|undo| undo.is_admitted());
-        for limit in undos.flat_map(|undo| undo.limit_names()) {
+        for limit in undos.flat_map(PendingUndo::limit_names) {
             counted.entry(limit.clone()).or_default().0 += 1;
         }
         for (limit, _, since) in run.limit_waits() {

@@ -234,10 +234,8 @@ impl State {
                 }
             }
             FromWorker::Abandon(attempt) => {
-                self.lead(Input::AttemptGivenUp(
-                    session,
-                    Fence::from_wire(attempt.fence),
-                ));
+                let fence = Fence::from_wire(attempt.fence);
+                self.lead(Input::AttemptGivenUp(session, fence));
             }
             FromWorker::Return(leases) => self.take_back(session, leases)?,
             FromWorker::NeedJournal(drive) => {

@@ -50,7 +50,7 @@ fn hanging_steps(cx: &Cx) -> impl Future<Output = Result<Vec<u32>, holdfast::Ste
 async fn any_number_of_steps_can_be_joined() {
     let (_cluster, client, begun) = cluster_with(|cx, ()| async move {
         let sent = cx.join_all((0..MANY).map(|reader| cx.step(MAIL, reader)));
-        assert_eq!(sent.await?, Vec::from_iter(0..MANY));
+        assert_eq!(sent.await?, (0..MANY).collect::<Vec<_>>());
         Ok(0)
     })
     .await;

@@ -141,7 +141,6 @@ pub struct Job {
     pub note: Option<String>,
 }
 
-#[expect(clippy::unnecessary_wraps, reason = "it is the value of the field")]
 pub fn default_note() -> Option<String> {
     Some("no note".to_owned())
 }

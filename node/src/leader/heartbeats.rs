@@ -86,7 +86,7 @@ impl LeaderTask {
             }
             Heartbeat::Attempt(fence) => self.note_sign_of_life(Input::AttemptAlive(fence)),
             Heartbeat::GivenUp(session, fence) => {
-                self.note_sign_of_life(Input::AttemptGivenUp(session, fence))
+                self.note_sign_of_life(Input::AttemptGivenUp(session, fence));
             }
             Heartbeat::Probe(sender) => drop(sender),
         }

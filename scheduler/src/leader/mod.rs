@@ -235,7 +235,7 @@ impl LeaderCore {
             } => self.handle_poll(session, &held, steps, mono),
             Input::AttemptAlive(fence) => self.view.record_heartbeat(fence, mono),
             Input::AttemptGivenUp(session, fence) => {
-                self.view.give_up_attempt(session, fence, mono)
+                self.view.give_up_attempt(session, fence, mono);
             }
             Input::Stalled {
                 session,

@@ -127,6 +127,30 @@ async fn limits_can_be_set_listed_and_removed() {
         "not found: there is no limit crm; `holdfast limit list` lists them",
     );
 
+    check_limits_with_keys(&test);
+
+    test.call("limit set payments --rate 1/3600s")
+        .exits_with(0, &[]);
+    let runs = ["one", "two", "three"];
+    for id in runs {
+        test.call(&format!("run start order plain --id {id}"))
+            .exits_with(0, &[]);
+    }
+    test.wait_until("one run is the second in the queue", async |test| {
+        for id in runs {
+            let explanation = test.client.run_json(id).explain().await.ok()?;
+            let second =
+                "step pay is waiting for limit payments for SPAN: place 2 of 2, about SPAN";
+            if without_spans(&explanation) == second {
+                return Some(());
+            }
+        }
+        None
+    })
+    .await;
+}
+
+fn check_limits_with_keys(test: &TestCluster) {
     let set = "Saved limit stripe:*: 2/m, burst 1";
     test.call("limit set stripe:* --rate 2/m")
         .exits_with(0, &[set, "each key separately, e.g. to stripe:a"]);
@@ -151,26 +175,6 @@ async fn limits_can_be_set_listed_and_removed() {
         test.call(&format!("limit rm {name}"))
             .exits_with(0, &[&format!("Removed limit {name}")]);
     }
-
-    test.call("limit set payments --rate 1/3600s")
-        .exits_with(0, &[]);
-    let runs = ["one", "two", "three"];
-    for id in runs {
-        test.call(&format!("run start order plain --id {id}"))
-            .exits_with(0, &[]);
-    }
-    test.wait_until("one run is the second in the queue", async |test| {
-        for id in runs {
-            let explanation = test.client.run_json(id).explain().await.ok()?;
-            let second =
-                "step pay is waiting for limit payments for SPAN: place 2 of 2, about SPAN";
-            if without_spans(&explanation) == second {
-                return Some(());
-            }
-        }
-        None
-    })
-    .await;
 }
 
 /// The parts of the error about a node that does not run. The operating system words the cause between them.

@@ -11,7 +11,7 @@ use crate::{
         limits::{declarations, set_limit},
     },
     effect::Effect,
-    entry::{Attach, EntitySpec},
+    entry::{Attach, EntitySpec, LimitSpec},
     ids::{LimitName, Name, ProcessId, Protocol, SessionId, Version},
     levels, limit_families,
     reply::{Rejected, Reply},
@@ -48,10 +48,8 @@ fn attach<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Attach) -> Resul
         let known = known.as_ref().and_then(|known| known.capacity);
         known.map_or(new, |known| known.with_newest(new.share))
     });
-    // A spec that restricts nothing would remove the declaration of the limit.
-    let limits = command.limits.iter();
-    let limits = limits.filter(|(_, spec)| spec.is_restrictive());
-    let follows_workers = context.level >= levels::LIMITS_FOLLOW_WORKERS;
+    let stores_limits = context.level >= levels::LIMITS_FOLLOW_WORKERS;
+    let limits = declared_limits(command).filter(|_| stores_limits);
     let session = Arc::new(Session {
         id,
         process: command.process.clone(),
@@ -64,27 +62,18 @@ fn attach<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Attach) -> Resul
         since,
         leaving: false,
         protocol,
-        limits: limits
-            .clone()
-            .filter(|_| follows_workers)
-            .cloned()
-            .collect(),
+        limits: limits.cloned().collect(),
     });
     let has_changed = known.as_ref() != Some(&session);
     context.put(Key::Session(id), Row::Session(Arc::clone(&session)));
     let mut warnings = register_versions(context, command)?;
     warnings.extend(register_workflows(context, command)?);
-    if follows_workers {
-        if let Some(known) = known.filter(|known| known.limits != session.limits) {
-            declarations::follow(context, &known)?;
-        }
-        declarations::follow(context, &session)?;
-        warnings.extend(declarations::warnings(context, &session)?);
-    } else {
-        for (name, spec) in limits {
-            limit_families::declare_for_worker(context, name, *spec)?;
-        }
-    }
+    warnings.extend(register_limits(
+        context,
+        command,
+        known.as_deref(),
+        &session,
+    )?);
     clear_suspicion(context, &command.process)?;
     diverged_runs::resume_for(context, id)?;
     entities::versions::remind_leader(context)?;
@@ -107,6 +96,34 @@ fn attach<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Attach) -> Resul
         session: id,
         warnings,
     })
+}
+
+/// A spec that restricts nothing would remove the declaration of the limit.
+fn declared_limits(command: &Attach) -> impl Iterator<Item = &(LimitName, LimitSpec)> {
+    command
+        .limits
+        .iter()
+        .filter(|(_, spec)| spec.is_restrictive())
+}
+
+/// Returns warnings for the worker. `earlier` is the same session before this attach.
+fn register_limits<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    command: &Attach,
+    earlier: Option<&Session>,
+    session: &Session,
+) -> Result<Vec<String>, Fault> {
+    if context.level < levels::LIMITS_FOLLOW_WORKERS {
+        for (name, spec) in declared_limits(command) {
+            limit_families::declare_for_worker(context, name, *spec)?;
+        }
+        return Ok(Vec::new());
+    }
+    if let Some(earlier) = earlier.filter(|earlier| earlier.limits != session.limits) {
+        declarations::follow(context, earlier)?;
+    }
+    declarations::follow(context, session)?;
+    declarations::warnings(context, session)
 }
 
 /// The limits whose waiting steps may pass now. A worker that executes other steps than before may change that

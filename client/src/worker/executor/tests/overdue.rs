@@ -61,7 +61,7 @@ impl Late {
 async fn an_overdue_attempt_keeps_its_lease_for_a_minute_and_then_shuts_its_worker_down() {
     let mut late = Late::keeping(protocol::KEEPS_OVERDUE_LEASES);
     assert_eq!(late.bench.progress().await.fence, 9, "a heartbeat");
-    sleep(MINUTE - SECOND).await;
+    sleep(59 * SECOND).await;
     assert!(!late.stuck.is_cancelled());
     sleep(2 * SECOND).await;
     assert!(late.stuck.is_cancelled());

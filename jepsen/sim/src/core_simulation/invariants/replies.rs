@@ -175,10 +175,10 @@ impl InvariantChecker {
                 }
             }
             (ClientCommand::SaveValue(save), Reply::Done) => self.record_saved_value(save)?,
-            (ClientCommand::Attach(attach), Reply::Attached { session, .. }) => {
-                if attach.session.is_none() {
-                    self.check_new_session(*session)?;
-                }
+            (ClientCommand::Attach(attach), Reply::Attached { session, .. })
+                if attach.session.is_none() =>
+            {
+                self.check_new_session(*session)?;
             }
             _ => {}
         }
