@@ -182,6 +182,29 @@ async fn runs_whose_ids_begin_with_their_serial_key_wait_for_each_other() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_limit_for_the_whole_cluster_is_stored_as_such_with_one_partition() {
+    let cluster = Cluster::one_node().await;
+    let spec = v1::LimitSpec {
+        concurrency: 2,
+        burst: 1,
+        whole_cluster: true,
+        ..v1::LimitSpec::default()
+    };
+    let request = v1::SetLimitRequest {
+        name: "bank".into(),
+        spec: Some(spec),
+        request_id: "first".into(),
+    };
+    let limits = || LimitsClient::new(cluster.channel(0));
+    patiently(async || limits().set(request.clone()).await)
+        .await
+        .unwrap();
+    let name = request.name;
+    let stored = limits().get(v1::GetLimitRequest { name }).await.unwrap();
+    assert_eq!(stored.get_ref().limits[0].spec, Some(spec));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_limit_for_the_whole_cluster_admits_its_number_once_and_another_one_in_each_partition() {
     let (cluster, mut workers) = three_partitions().await;
     let set = async |name: &str, concurrency, whole_cluster| {

@@ -73,11 +73,11 @@ impl LimitSpec {
 
     /// Whether both admit the same, although their numbers may be written differently.
     pub fn is_like(&self, other: &Self) -> bool {
-        let numbers = |spec: &Self| {
+        let numbers = |spec: Self| {
             let burst = spec.rate.map(|_| spec.burst.max(1));
-            (spec.reduced_rate(), burst, spec.concurrency, spec.share)
+            (spec.reduced_rate(), burst, spec.concurrency)
         };
-        numbers(self) == numbers(other)
+        numbers(self.enforced()) == numbers(other.enforced())
     }
 
     /// The lower of each number, which exceeds neither of the two limits.

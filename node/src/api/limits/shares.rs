@@ -13,7 +13,7 @@ use holdfast_scheduler::{
 };
 
 use crate::{
-    api::{Api, status},
+    api::{Api, has_level, status},
     partitions::Partition,
 };
 
@@ -37,7 +37,9 @@ impl Api {
         declared: &v1::LimitSpec,
     ) -> Result<LimitSpec, Status> {
         let partitions = u32::try_from(self.partitions.all().len()).unwrap_or(u32::MAX);
-        if !declared.whole_cluster || !spec.is_restrictive() || partitions == 1 {
+        // Below that level, `verify_shares` accepts only a single partition, whose share is the whole limit.
+        let can_store_share = partitions > 1 || has_level(partition, levels::CLUSTER_LIMITS);
+        if !declared.whole_cluster || !spec.is_restrictive() || !can_store_share {
             return Ok(spec);
         }
         let has_burst = declared.burst > 0 && spec.rate.is_some();
