@@ -3,6 +3,7 @@
 //! Nothing here knows how Holdfast works inside: a process is a pid, its ports and a log file; an effect is a call that
 //! the shop received.
 
+pub mod cgroup;
 pub mod cluster;
 pub mod http;
 pub mod procfs;
