@@ -227,3 +227,18 @@ fn a_bad_deploy_is_measured_before_during_and_after_its_bug() {
     assert_eq!(names, ["right code", "bug", "rollback"]);
     assert!(number(&phases[2], "/requests_per_s") > 0.0);
 }
+
+#[test]
+fn an_overload_is_measured_with_what_it_does_to_a_bystander() {
+    let options = ["overload", "--load", "starts", "--times", "2", "--cpu", "0"];
+    let measured = &bench_for(&options, "1", "2")[0];
+    assert_eq!(measured["bench"], "overload starts x2");
+    for figure in [
+        "/best_per_s",
+        "/most_mib",
+        "/usual/p99_ms",
+        "/under_load/p99_ms",
+    ] {
+        assert!(number(measured, figure) > 0.0, "{measured}");
+    }
+}

@@ -133,6 +133,15 @@ impl Local {
         sizes.iter().sum::<u64>() / sizes.len().max(1) as u64
     }
 
+    /// The memory of the node that needs most.
+    pub fn most_mib(&self) -> u64 {
+        let pids = self
+            .cluster
+            .ids()
+            .filter_map(|id| self.cluster.node(id).pid());
+        pids.map(rss_mib).max().unwrap_or_default()
+    }
+
     pub fn sizes(&self) -> Vec<NodeSize> {
         let size = |id| {
             let pid = self.cluster.node(id).pid().unwrap_or_default();

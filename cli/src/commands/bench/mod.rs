@@ -11,6 +11,7 @@ mod idle;
 mod large;
 mod load;
 mod local;
+mod overload;
 mod raft;
 mod requests;
 mod results;
@@ -43,7 +44,7 @@ use workload::{Serving, Workload};
 
 #[derive(clap::Args)]
 #[command(
-    help_template = super::help::overview_of::<Benchmark>(&["idle", "scale", "large", "backup"]),
+    help_template = super::help::overview_of::<Benchmark>(&["soak", "idle", "scale", "large", "backup"]),
     after_long_help = "Examples:\n  holdfast bench raft --conc 256 --local 3\n  holdfast bench steps --steps 10 --conc 64 --local 3 --repeats 3\n  holdfast bench latency --rate 500 --local 3\n  holdfast bench requests --entities 1000 --conc 256 --local 3\n  holdfast bench streams --local 3\n\nWith --local, the processor time, the disk writes and the stages of a commit are printed as well."
 )]
 pub struct Bench {
@@ -210,6 +211,8 @@ enum Benchmark {
         #[arg(long, value_enum, ignore_case = true, default_value = "kill")]
         how: How,
     },
+    /// Throughput, and the latencies of a bystander, under more load than a cluster can do; needs --local
+    Overload(overload::Overload),
     /// A fixed rate for a long time, with memory and disk space at intervals
     Soak {
         /// Runs of ten steps per second
@@ -337,6 +340,7 @@ impl Benchmark {
             | Self::Scale { .. }
             | Self::BadDeploy(_)
             | Self::Backlog(_)
+            | Self::Overload(_)
             | Self::Events(_)
             | Self::Large(_)
             | Self::Backup { .. }
@@ -384,6 +388,9 @@ impl Bench {
         }
         if let Benchmark::Large(large) = &self.benchmark {
             return large.measure(&self, globals.output).await;
+        }
+        if let Benchmark::Overload(overload) = &self.benchmark {
+            return Box::pin(overload.measure(&self, globals.output)).await;
         }
         if let Benchmark::Backup { runs } = &self.benchmark {
             return backup::measure(&self, *runs, globals.output).await;
@@ -617,6 +624,6 @@ impl Bench {
     }
 }
 
-fn required(local: Option<&Local>) -> Result<&Local, Failure> {
+fn required<T>(local: Option<T>) -> Result<T, Failure> {
     local.ok_or_else(|| Failure::usage("this benchmark needs its own nodes: add --local 3"))
 }

@@ -20,7 +20,9 @@ use crate::output::Failure;
 
 /// The input moves the folds, so that loops which get their requests in turn do not all fold at once.
 pub const COUNTER: Workflow<u64, ()> = Workflow::new("bench-counts");
-const ADD: Request<u64, u64> = Request::new("bench-add");
+/// Its input is the ID of a counter.
+pub const SENDER: Workflow<String, ()> = Workflow::new("bench-sends");
+pub const ADD: Request<u64, u64> = Request::new("bench-add");
 const FOLD_EVERY: u64 = 100;
 const ENTITY: Entity<u64> = Entity::new("bench-counter");
 const INCREASE: Handler<u64, u64, u64> = ENTITY.handler("add");
@@ -37,6 +39,15 @@ pub(crate) async fn counter(cx: Cx, offset: u64) -> Result<(), Fail> {
             return cx.fold(count).await;
         }
     }
+}
+
+/// Sends ten requests. They are handled in order, so it awaits only the last one.
+pub(crate) async fn sender(cx: Cx, counter: String) -> Result<(), Fail> {
+    for _ in 0..9 {
+        cx.request(&counter, ADD, 1).send();
+    }
+    cx.request(&counter, ADD, 1).await?;
+    Ok(())
 }
 
 /// It is a worker of its own, so that the other benchmarks also measure clusters whose feature level has no entities.

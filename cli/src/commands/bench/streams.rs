@@ -112,6 +112,16 @@ struct Reading {
     last_micros: u64,
 }
 
+/// Starts a run that emits ten pieces at once, and reads them.
+pub(super) async fn read_short_stream(client: Client) -> Result<(), Failure> {
+    let plan = Plan {
+        begins_micros: 0,
+        per_second: 1,
+        pieces: 10,
+    };
+    start_and_read(client, plan).await.map(drop)
+}
+
 async fn start_and_read(client: Client, plan: Plan) -> Result<Reading, Failure> {
     let id = uuid::Uuid::now_v7().to_string();
     let run = client.start(SPEAKER, id, plan).await?;

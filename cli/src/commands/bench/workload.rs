@@ -21,7 +21,7 @@ use crate::output::Failure;
 use crate::settings::Globals;
 use crate::time::to_ms;
 
-const STEPS: Workflow<u32, u32> = Workflow::new("bench-steps");
+pub const STEPS: Workflow<u32, u32> = Workflow::new("bench-steps");
 const FOLDS: Workflow<(u32, u32), u32> = Workflow::new("bench-folds");
 const FAN_OUT: Workflow<u32, u32> = Workflow::new("bench-fan-out");
 const MAP: Workflow<(u32, u32), u32> = Workflow::new("bench-map");
@@ -38,7 +38,7 @@ const NO_OP: Step<u32, u32> = Step::new("bench-noop");
 const MAKE_PAYLOAD: Step<u32, String> = Step::new("bench-make");
 const CONTINUE: Signal<u32> = Signal::new("bench-go");
 /// Workflows that the worker registers.
-const WORKFLOWS: usize = 13;
+const WORKFLOWS: usize = 14;
 /// More runs and steps than any benchmark has in progress.
 pub const SLOTS: usize = 1024;
 const MONTH_MS: u64 = 30 * 86_400_000;
@@ -276,6 +276,7 @@ pub fn worker(client: &Client) -> Worker {
         .workflow(PAYLOAD, payload)
         .workflow(KEEP, async |_, _: String| Ok(()))
         .workflow(requests::COUNTER, requests::counter)
+        .workflow(requests::SENDER, requests::sender)
         .workflow(streams::SPEAKER, streams::speaker)
         .step(streams::SPEAK, streams::speak)
         .step(NO_OP, async |_, number: u32| Ok(number))
