@@ -14,6 +14,7 @@ mod own_run;
 mod reach;
 mod topology;
 mod waits;
+mod window;
 
 use std::{
     any::Any,
@@ -42,6 +43,7 @@ use known_nodes::KnownNodes;
 use nodes_to_try::NodesToTry;
 use topology::Topology;
 use waits::Waits;
+use window::Windows;
 
 pub(crate) use authorization::{Authorization, parse_key};
 pub(crate) use encryption::Encryption;
@@ -110,6 +112,7 @@ struct Shared {
     endpoints: Vec<String>,
     connections: Connections,
     waits: Waits,
+    windows: Windows,
     payloads: Payloads,
     topology: Mutex<Option<(Instant, Arc<v1::TopologyReply>)>>,
     nodes: Mutex<KnownNodes>,
@@ -177,6 +180,7 @@ impl Caller {
                 connections,
                 payloads,
                 waits: Waits::default(),
+                windows: Windows::default(),
                 topology: Mutex::default(),
                 reader_failed_at: Mutex::default(),
                 topology_request: tokio::sync::Mutex::default(),

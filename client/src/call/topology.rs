@@ -62,6 +62,7 @@ impl Caller {
             silent.retain(|other| *other != address);
             match answer {
                 Ok(topology) if has_all_leaders(&topology) => {
+                    self.shared.windows.set_partitions(topology.partitions);
                     let cached = (Instant::now(), Arc::clone(&topology));
                     *self.shared.topology.lock() = Some(cached);
                     return Ok(topology);

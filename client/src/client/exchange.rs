@@ -144,11 +144,22 @@ impl Exchange {
         end: Instant,
         refusal: &LastRefusal,
     ) -> Result<v1::RequestStatus, ClientError> {
+        let place = &self
+            .caller
+            .take_place(&self.run, end > Instant::now())
+            .await?;
+        let end = if place.may_wait {
+            end
+        } else {
+            end.min(Instant::now())
+        };
         let send = |channel, mut request: tonic::Request<v1::SendRequest>| {
             request.get_mut().wait_ms = self.wait_ms(end); // a failover has taken a part of the time
             self.caller.shorten_wait(&mut request.get_mut().wait_ms);
             async move {
-                let answer = RequestsClient::new(channel).send(request).await;
+                let answer = place
+                    .attempt(RequestsClient::new(channel).send(request))
+                    .await;
                 answer.inspect_err(|status| refusal.note(status))
             }
         };

@@ -56,7 +56,9 @@ pub(super) fn signal(caller: &Caller, request: v1::SignalRequest) -> Reply<'_, v
     Box::pin(async move {
         let run = request.run_id.clone();
         let bytes = request.payload.len();
-        let send = |channel, request| async move { runs(channel).signal(request).await };
+        let place = &caller.take_place(&run, false).await?;
+        let send =
+            |channel, request| async move { place.attempt(runs(channel).signal(request)).await };
         caller
             .sending(bytes)
             .call_within(Some(&run), request, time_to_send(bytes), send)
@@ -83,14 +85,18 @@ pub(super) fn settle_step(
 }
 
 /// The node may wait for the end of the run before it answers.
-pub(super) fn start(caller: &Caller, request: v1::StartRequest) -> Reply<'_, v1::StartReply> {
+pub(super) fn start(caller: &Caller, mut request: v1::StartRequest) -> Reply<'_, v1::StartReply> {
     Box::pin(async move {
         let run = request.run_id.clone();
+        let place = &caller.take_place(&run, request.wait_ms > 0).await?;
+        if !place.may_wait {
+            request.wait_ms = 0;
+        }
         let signal = request.signal.as_ref();
         let bytes = request.input.len() + signal.map_or(0, |signal| signal.payload.len());
         let try_within = time_to_send(bytes) + Duration::from_millis(request.wait_ms);
         let has_rule = request.overlap.is_some();
-        let send = |channel, mut request: tonic::Request<v1::StartRequest>| async move {
+        let attempt = |channel, mut request: tonic::Request<v1::StartRequest>| async move {
             caller.shorten_wait(&mut request.get_mut().wait_ms);
             if has_rule {
                 runs(channel)
@@ -101,6 +107,7 @@ pub(super) fn start(caller: &Caller, request: v1::StartRequest) -> Reply<'_, v1:
                 runs(channel).start(request).await
             }
         };
+        let send = |channel, request| place.attempt(attempt(channel, request));
         caller
             .sending(bytes)
             .waiting(request.wait_ms)
