@@ -3,6 +3,7 @@
 //! A node has no partitions before its cluster is formed.
 
 pub mod contact;
+pub mod gate;
 pub mod groups;
 pub mod input_shapes;
 pub mod watchers;
@@ -40,7 +41,7 @@ use crate::{
     leader::{Heartbeat, ToLeader},
     machine::{Engine, SnapshotRows},
     metrics::run_metrics::RunMetrics,
-    partitions::{contact::Contact, input_shapes::InputShapes, watchers::Watchers},
+    partitions::{contact::Contact, gate::Gate, input_shapes::InputShapes, watchers::Watchers},
     time::group_clock::GroupClock,
     workers::{
         drains::Drains, replays::PendingReplays, streams::Streams,
@@ -98,6 +99,8 @@ pub struct Partition {
     /// The lease term that workers are given when they attach. It only grows, and a leader waits for a silent worker at
     /// least as long.
     pub lease_term_ms: AtomicU64,
+    /// On the leader: bounds the new work in flight.
+    pub gate: Gate,
     /// The permits to store large payloads.
     pub uploads: Semaphore,
     pub leader: mpsc::Sender<ToLeader>,

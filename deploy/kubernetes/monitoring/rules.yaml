@@ -40,6 +40,12 @@ spec:
           labels: { severity: warning }
           annotations:
             summary: "{{ $labels.instance }} hangs or is slow; `holdfast cluster status` names the cause"
+        - alert: HoldfastOverloaded
+          expr: sum by (group) (increase(holdfast_gate_refused_total[2m])) > 0
+          for: 5m
+          labels: { severity: warning }
+          annotations:
+            summary: "Partition {{ $labels.group }} gets more starts, signals and requests than it can commit, and refuses some"
         - alert: HoldfastLogLinesDropped
           expr: increase(holdfast_log_lines_dropped_total[10m]) > 0
           labels: { severity: warning }

@@ -13,7 +13,7 @@ use holdfast_proto::v1;
 use holdfast_raft::ProposeError;
 use holdfast_scheduler::{
     entry::{Audited, ClientCommand, Command, StorePart},
-    ids::RunId,
+    ids::{Name, RunId},
     large_payload,
     leader::Input,
     levels,
@@ -25,7 +25,7 @@ use super::{Api, access::Caller, forward::Call, has_level, position, status};
 use crate::{
     leader::{ProposalResult, ToLeader},
     machine::{Proposal, SnapshotRows},
-    partitions::{FIRST_PARTITION, Partition},
+    partitions::{FIRST_PARTITION, Partition, gate::Source},
 };
 
 /// How often a call stores its payloads before the client has to repeat it.
@@ -61,7 +61,12 @@ impl Api {
         self.verify_proposal(partition, &command).await?;
         self.verify_names(partition, &mut command).await?;
         let parts = large_payload::take_parts(&mut command);
-        let error = match propose_with_parts(partition, command, &parts).await {
+        let proposed = if parts.is_empty() {
+            propose_through_gate(partition, command).await?
+        } else {
+            propose_with_parts(partition, command, &parts).await
+        };
+        let error = match proposed {
             Ok((Reply::Rejected(rejected), _)) => return Err(status::rejected(&rejected)),
             Ok((Reply::Quarantined, _)) => return Err(status::quarantined()),
             Ok((reply, at)) => return convert(reply, position(at)).map(Response::new),
@@ -84,7 +89,7 @@ impl Api {
         command: ClientCommand,
     ) -> Result<Reply, Status> {
         self.verify_proposal(partition, &command).await?;
-        match propose_command(partition, command).await {
+        match propose_through_gate(partition, command).await? {
             Ok((Reply::Rejected(rejected), _)) => Err(status::rejected(&rejected)),
             Ok((Reply::Quarantined, _)) => Err(status::quarantined()),
             Ok((reply, _)) => Ok(reply),
@@ -172,16 +177,48 @@ impl Api {
     }
 }
 
+/// Proposes a command. If it is new work, it first needs a place at the gate of the leader.
+async fn propose_through_gate(
+    partition: &Partition,
+    command: ClientCommand,
+) -> Result<ProposalResult, Status> {
+    let name = name_of_new_work(&command).filter(|_| partition.is_led_here());
+    let pass = match name.cloned() {
+        Some(name) => {
+            let host = Caller::current().address().map(|address| address.ip());
+            let pass = partition.gate.enter(Source { host, name }).await;
+            Some(pass.ok_or_else(|| status::too_much_work(partition.number))?)
+        }
+        None => None,
+    };
+    let proposed = propose_command(partition, command).await;
+    if let Some(pass) = pass.filter(|_| proposed.is_ok()) {
+        pass.committed();
+    }
+    Ok(proposed)
+}
+
+/// `None` for the commands that finish work or end it, and for those of operators.
+fn name_of_new_work(command: &ClientCommand) -> Option<&Name> {
+    match command {
+        ClientCommand::Start(start) => Some(&start.workflow),
+        ClientCommand::Signal(signal) => Some(&signal.name),
+        ClientCommand::SendRequest(send) => Some(
+            send.start
+                .as_ref()
+                .map_or(&send.name, |start| &start.workflow),
+        ),
+        _ => None,
+    }
+}
+
 /// Proposes a command whose large payloads are in these parts. They are stored only if the state machine misses
-/// them, so that a call that is repeated or refused stores nothing.
+/// them, so that a call that is repeated or refused stores nothing. `Partition::uploads` bounds these calls.
 async fn propose_with_parts(
     partition: &Partition,
     command: ClientCommand,
     parts: &[StorePart],
 ) -> ProposalResult {
-    if parts.is_empty() {
-        return propose_command(partition, command).await;
-    }
     let propose = || propose_command(partition, command.clone());
     let store = || Box::pin(partition.store_parts(parts));
     store_while_missing(propose, store).await

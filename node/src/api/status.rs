@@ -183,6 +183,14 @@ pub fn no_place(max: usize, what: &str) -> Status {
     node_is_full(message, OVERFLOW_RETRY)
 }
 
+/// New work has found no room at the gate of a partition.
+pub fn too_much_work(partition: u32) -> Status {
+    let message = format!(
+        "partition {partition} gets more starts, signals and requests than it can commit; retry, and send fewer at once"
+    );
+    with_retry(codes::OVERLOADED, message, OVERFLOW_RETRY)
+}
+
 /// A field with an invalid value.
 pub fn invalid(field: &str, problem: impl std::fmt::Display) -> Status {
     with_code(codes::INVALID_INPUT, format!("{field}: {problem}"))

@@ -425,6 +425,18 @@ pub static SECTIONS: [(&str, &[Metric]); 6] = [
                 "holdfast_access_refused_total",
                 "by `code`: requests that were refused because of their API key, or because they had none",
             ),
+            gauge(
+                "holdfast_gate_limit",
+                "by `group`: starts, signals and requests that may be on their way to a commit; it falls while commits are slow",
+            ),
+            gauge(
+                "holdfast_gate_waiting",
+                "by `group`: starts, signals and requests that wait for room at the leader",
+            ),
+            counter(
+                "holdfast_gate_refused_total",
+                "by `group`: starts, signals and requests that have found no room, and were refused with HF1005",
+            ),
             gauge("holdfast_sse_clients", "open event streams of this node"),
             gauge(
                 "holdfast_stream_readers",

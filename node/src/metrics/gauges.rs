@@ -144,6 +144,9 @@ fn update_consensus(partition: &Partition, labels: &NamedGauges) {
     let applied = status.applied.unwrap_or(0);
     let is_disputed = replica.verdict() != Verdict::Consistent;
     let has_failed = partition.failure().is_some();
+    let gate = partition.gate.counts();
+    metrics::counter!("holdfast_gate_refused_total", "group" => group.clone())
+        .absolute(gate.refused);
     let copies = replica.state_copies().into_iter();
     let missing_bytes = copies.map(|copy| {
         let Progress { bytes, total_bytes } = copy.progress;
@@ -169,6 +172,8 @@ fn update_consensus(partition: &Partition, labels: &NamedGauges) {
             "holdfast_raft_snapshot_pending_bytes",
             missing_bytes.sum::<u64>(),
         ),
+        ("holdfast_gate_limit", gate.limit as u64),
+        ("holdfast_gate_waiting", gate.waiting as u64),
         ("holdfast_replica_digest_disputed", u64::from(is_disputed)),
         ("holdfast_replica_failed", u64::from(has_failed)),
     ] {

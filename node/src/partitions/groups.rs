@@ -26,8 +26,8 @@ use crate::{
     machine::{Engine, tap::Tap},
     metrics::run_metrics::RunMetrics,
     partitions::{
-        Partition, Partitions, UPLOADS_MAX, contact::Contact, input_shapes::InputShapes,
-        watchers::Watchers,
+        Partition, Partitions, UPLOADS_MAX, contact::Contact, gate::Gate,
+        input_shapes::InputShapes, watchers::Watchers,
     },
     stop::stopped,
     time::group_clock::GroupClock,
@@ -191,6 +191,7 @@ fn open_partition(
         without_wake_source: AtomicUsize::new(0),
         troubled_workers: AtomicU32::new(0),
         lease_term_ms: AtomicU64::new(term_ms),
+        gate: Gate::default(),
         uploads: Semaphore::new(UPLOADS_MAX),
         leader,
         heartbeats: heartbeat_sender,

@@ -64,6 +64,56 @@ async fn a_heartbeat_does_not_wait_until_a_backlog_has_been_sent() {
     worker.drive().await; // The echo has overtaken it.
 }
 
+#[cfg(feature = "chaos")]
+#[tokio::test(flavor = "multi_thread")]
+async fn starts_that_find_no_room_are_refused_without_an_effect_and_a_cancel_passes_them() {
+    use crate::harness::{get, http_get, start};
+    use holdfast_proto::v1;
+
+    const STARTS: usize = 200;
+    let cluster = Cluster::one_node().await;
+    drop(cluster.worker(1).await); // It has registered the workflow.
+    cluster.start("earlier").await;
+    holdfast_raft::failpoints::arm("log::before-write=sleep(5000)@1").unwrap();
+    let ids: Vec<String> = (0..STARTS).map(|nth| format!("order-{nth}")).collect();
+    let starts = ids
+        .iter()
+        .map(async |id| cluster.runs(0).start(start(id)).await);
+    let cancel = v1::ChangeRequest {
+        run_id: "earlier".into(),
+        request_id: "cancel".into(),
+        ..Default::default()
+    };
+    let cancel = async { cluster.runs(0).cancel(cancel).await };
+    let (answers, cancelled) = tokio::join!(futures::future::join_all(starts), cancel);
+    cancelled.unwrap();
+    for (id, answer) in ids.iter().zip(&answers) {
+        let exists = cluster.runs(0).get(get(id)).await.is_ok();
+        assert_eq!(exists, answer.is_ok(), "{id}: {answer:?}");
+    }
+    let refusals: Vec<_> = answers.into_iter().filter_map(Result::err).collect();
+    assert!((1..STARTS).contains(&refusals.len()), "{}", refusals.len());
+    for refusal in &refusals {
+        assert_eq!(
+            refusal.code(),
+            tonic::Code::ResourceExhausted,
+            "{refusal:?}"
+        );
+    }
+    let counted = format!(
+        "holdfast_gate_refused_total{{group=\"1\"}} {}\n",
+        refusals.len()
+    );
+    let began = Instant::now();
+    while !http_get(cluster.nodes[0].node().admin(), "/metrics")
+        .await
+        .contains(&counted)
+    {
+        assert!(began.elapsed() < PATIENCE, "the metrics lack {counted}");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread")]
 async fn hundreds_of_workers_can_connect_while_a_node_is_busy() {

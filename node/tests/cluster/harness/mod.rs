@@ -270,7 +270,12 @@ impl Cluster {
         loop {
             match self.runs(self.any()).start(start(run)).await {
                 Ok(reply) => return reply.into_inner(),
-                Err(status) if status.code() == tonic::Code::Unavailable => {
+                Err(status)
+                    if matches!(
+                        status.code(),
+                        tonic::Code::Unavailable | tonic::Code::ResourceExhausted
+                    ) =>
+                {
                     assert!(began.elapsed() < PATIENCE, "{status:?}");
                     tokio::time::sleep(Duration::from_millis(20)).await;
                 }
