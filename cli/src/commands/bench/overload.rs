@@ -78,7 +78,9 @@ impl Overload {
         };
         for &kind in kinds {
             let progress = Progress::spinner(&format!("finding the best rate of {kind}"));
-            let best = async |_: &Local, load: &Load| load.best_rate(bench.duration()).await;
+            let warm_up = Duration::from_secs(bench.warm_up);
+            let best =
+                async |_: &Local, load: &Load| load.best_rate(warm_up, bench.duration()).await;
             let best = self.with_cluster(bench, format, kind, best).await?;
             drop(progress);
             for &times in &self.times {
@@ -172,7 +174,7 @@ async fn watch(
         usual,
         under_load,
         afterwards,
-        paused_payments: bystander.paused_payments().await?,
+        paused_payments: bystander.stop().await?,
     })
 }
 

@@ -7,9 +7,14 @@ use std::{
     time::{Duration, Instant, SystemTime},
 };
 
-use holdfast::{Client, Cx, Retry, Status, Step, StepCx, Worker, Workflow};
+use holdfast::{Client, ClientError, Cx, Retry, Status, Step, StepCx, Worker, Workflow, wire};
 use serde::Serialize;
-use tokio::{runtime::Runtime, sync::oneshot, task::JoinSet, time::sleep};
+use tokio::{
+    runtime::Runtime,
+    sync::oneshot,
+    task::{JoinHandle, JoinSet},
+    time::sleep,
+};
 
 use super::super::results::{histogram, micros_since, to_ms};
 use crate::output::Failure;
@@ -26,9 +31,14 @@ const PATIENCE: Duration = Duration::from_secs(20);
 
 pub struct Bystander {
     client: Client,
-    /// `None` only while it is dropped.
-    runtime: Option<Runtime>,
+    worker: JoinHandle<Result<(), ClientError>>,
+    /// The worker stops when this is dropped.
+    stop: oneshot::Sender<()>,
+    threads: Threads,
 }
+
+/// A runtime that can be dropped in another one. It is `None` only meanwhile.
+struct Threads(Option<Runtime>);
 
 /// How the cluster has served the bystander.
 #[derive(Serialize)]
@@ -52,6 +62,7 @@ fn worker(client: &Client) -> Worker {
         Ok(payment.timeout(Duration::from_hours(1)).await?)
     };
     Worker::new(client, "bystander")
+        .grace(Duration::ZERO)
         .workflow(SMALL, async |cx: Cx, ()| Ok(cx.step(NO_OP, ()).await?))
         .workflow(PAYMENT, pay)
         .step(NO_OP, async |_, ()| Ok(()))
@@ -59,36 +70,21 @@ fn worker(client: &Client) -> Worker {
 }
 
 impl Bystander {
-    /// Returns once its worker executes runs.
+    /// Returns once its payments have started.
     pub async fn start(endpoints: Vec<String>) -> Result<Self, Failure> {
-        let runtime = crate::new_runtime()?;
-        let begin = runtime.spawn(async move {
-            let client = Client::connect(&endpoints).await?;
-            tokio::spawn(worker(&client).run_until(std::future::pending()));
-            let mut workflows = Vec::new();
-            while !workflows.iter().any(is_served) {
-                sleep(RUN_EVERY).await;
-                let request = holdfast::wire::ListWorkflowsRequest {};
-                workflows = client.list_workflows(request).await?.workflows;
-            }
-            for id in PAYMENTS {
-                client.start(PAYMENT, id, ()).await?;
-            }
-            Ok::<_, Failure>(client)
-        });
-        let begun = tokio::time::timeout(PATIENCE, begin).await;
-        let begun =
-            begun.map_err(|_| Failure::error("the worker of the bystander has not connected"));
-        match begun.and_then(|joined| joined.map_err(Failure::error)?) {
-            Ok(client) => Ok(Self {
-                client,
-                runtime: Some(runtime),
-            }),
-            Err(failure) => {
-                runtime.shutdown_background();
-                Err(failure)
-            }
-        }
+        let threads = Threads(Some(crate::new_runtime()?));
+        let client = threads.run(async move { Client::connect(&endpoints).await });
+        let (client, (stop, stopped)) = (client.await??, oneshot::channel());
+        let worker = threads.spawn(worker(&client).run_until(async { _ = stopped.await }));
+        let started = tokio::time::timeout(PATIENCE, threads.run(start_payments(client.clone())));
+        let late = |_| Failure::error("the worker of the bystander has not connected");
+        started.await.map_err(late)???;
+        Ok(Self {
+            client,
+            worker,
+            stop,
+            threads,
+        })
     }
 
     /// Begins rounds at fixed times until the future ends.
@@ -97,7 +93,7 @@ impl Bystander {
         time: impl Future<Output = T>,
     ) -> Result<(Experience, T), Failure> {
         let (end, ended) = oneshot::channel();
-        let rounds = self.spawn(play_rounds(self.client.clone(), ended));
+        let rounds = self.threads.spawn(play_rounds(self.client.clone(), ended));
         let output = time.await;
         drop(end);
         Ok((
@@ -106,35 +102,61 @@ impl Bystander {
         ))
     }
 
-    pub async fn paused_payments(&self) -> Result<usize, Failure> {
+    /// Stops the worker. Returns the number of payments that were paused before.
+    pub async fn stop(self) -> Result<usize, Failure> {
         let mut paused = 0;
         for id in PAYMENTS {
             let run = self.client.run(PAYMENT, id);
-            let status = self.spawn(async move { run.status().await });
-            paused += usize::from(status.await.map_err(Failure::error)?? == Status::Paused);
+            let status = self.threads.run(async move { run.status().await });
+            paused += usize::from(status.await?? == Status::Paused);
         }
+        drop(self.stop);
+        self.worker.await.map_err(Failure::error)??;
         Ok(paused)
-    }
-
-    fn spawn<T: Send + 'static>(
-        &self,
-        work: impl Future<Output = T> + Send + 'static,
-    ) -> tokio::task::JoinHandle<T> {
-        let runtime = self.runtime.as_ref().expect("it has not been dropped");
-        runtime.spawn(work)
     }
 }
 
-impl Drop for Bystander {
+impl Threads {
+    fn spawn<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> JoinHandle<T> {
+        let runtime = self.0.as_ref().expect("it has not been dropped");
+        runtime.spawn(work)
+    }
+
+    async fn run<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> Result<T, Failure> {
+        self.spawn(work).await.map_err(Failure::error)
+    }
+}
+
+impl Drop for Threads {
     fn drop(&mut self) {
-        if let Some(runtime) = self.runtime.take() {
+        if let Some(runtime) = self.0.take() {
             runtime.shutdown_background();
         }
     }
 }
 
-fn is_served(workflow: &holdfast::wire::WorkflowInfo) -> bool {
-    workflow.name == PAYMENT.name()
+async fn start_payments(client: Client) -> Result<(), ClientError> {
+    loop {
+        let known = client.list_workflows(wire::ListWorkflowsRequest {}).await?;
+        if known
+            .workflows
+            .iter()
+            .any(|known| known.name == PAYMENT.name())
+        {
+            break;
+        }
+        sleep(RUN_EVERY).await;
+    }
+    for id in PAYMENTS {
+        client.start(PAYMENT, id, ()).await?;
+    }
+    Ok(())
 }
 
 async fn play_rounds(client: Client, mut ended: oneshot::Receiver<()>) -> Vec<Round> {

@@ -140,9 +140,9 @@ impl Load {
     }
 
     /// The executions per second of callers that each wait for one before they begin the next.
-    pub async fn best_rate(&self, duration: Duration) -> Result<f64, Failure> {
+    pub async fn best_rate(&self, warm_up: Duration, duration: Duration) -> Result<f64, Failure> {
         let callers = self.0.kind.callers();
-        let outcome = self.execute_for(duration, |_, in_progress| in_progress < callers);
+        let outcome = self.execute_for(warm_up, duration, |_, in_progress| in_progress < callers);
         match outcome.await {
             outcome if outcome.completed_per_s > 0.0 => Ok(outcome.completed_per_s),
             _ => Err(Failure::error(format!(
@@ -159,16 +159,18 @@ impl Load {
             as_float(begun) < per_second * began.elapsed().as_secs_f64()
                 && in_progress < in_progress_max
         };
-        self.execute_for(duration, is_due).await
+        self.execute_for(Duration::ZERO, duration, is_due).await
     }
 
     /// `is_due` gets the numbers of executions that have begun and that are in progress. The last ones are given up.
     async fn execute_for(
         &self,
+        warm_up: Duration,
         duration: Duration,
         is_due: impl Fn(u64, usize) -> bool,
     ) -> Outcome {
-        let end = Instant::now() + duration;
+        let counts_from = Instant::now() + warm_up;
+        let end = counts_from + duration;
         let (mut in_progress, mut begun, mut completed, mut errors) = (JoinSet::new(), 0, 0, 0);
         while Instant::now() < end {
             while is_due(begun, in_progress.len()) {
@@ -178,7 +180,7 @@ impl Load {
             }
             tokio::select! {
                 Some(ended) = in_progress.join_next() => match ended {
-                    Ok(Ok(())) => completed += 1,
+                    Ok(Ok(())) => completed += u64::from(Instant::now() >= counts_from),
                     Ok(Err(_)) | Err(_) => errors += 1,
                 },
                 () = tokio::time::sleep(Duration::from_millis(2)) => {}
