@@ -74,7 +74,7 @@ impl AuditApi {
         let mut found = Vec::new();
         for partition in self.0.partitions_for(Hop::First)? {
             let (group, after) = (partition.number, last.get(&partition.number).copied());
-            let read = self.0.read(&partition, freshness, move |rows| {
+            let read = self.0.scan(&partition, freshness, move |rows| {
                 audit_log::list(rows, after, limit)
             });
             let (page, position) = read.await?;

@@ -34,6 +34,7 @@ mod propose;
 pub mod relay;
 pub mod requests;
 pub mod runs;
+pub mod scans;
 pub mod schedules;
 pub(crate) mod sign_in;
 pub mod status;
@@ -78,6 +79,7 @@ use cluster::{diagnose::Diagnostics, membership_check::MembershipCheck};
 use forward::{Forwarder, Hop};
 use memory::WorkerMemory;
 use places::WaitingPlaces;
+use scans::Scans;
 
 pub use forward::Call;
 
@@ -95,6 +97,7 @@ pub struct Api {
     pub lease: LeaseSettings,
     pub worker_memory: WorkerMemory,
     pub places: WaitingPlaces,
+    pub scans: Scans,
     /// How long before the end of its lease a worker stops its steps.
     pub stop_margin: std::time::Duration,
     /// The address at which clients reach this node.

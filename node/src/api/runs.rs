@@ -300,7 +300,7 @@ impl RunsApi {
         let (mut page, mut positions) = (MergedPage::new(), Vec::new());
         for partition in self.0.partitions_for(Hop::First)? {
             let (after, now) = (after.clone(), partition.approximate_now());
-            let read = self.0.read(&partition, freshness, move |rows| {
+            let read = self.0.scan(&partition, freshness, move |rows| {
                 steps::list(rows, filter, latest_time(rows, now)?, &after, limit)
             });
             let ((mut steps, end), position) = read.await?;

@@ -55,7 +55,7 @@ impl SchedulesApi {
         let mut reply = v1::ListSchedulesReply::default();
         for partition in self.0.partitions_for(Hop::First)? {
             let (now, caller) = (partition.approximate_now(), caller.clone());
-            let read = self.0.read(&partition, freshness, move |rows| {
+            let read = self.0.scan(&partition, freshness, move |rows| {
                 let schedules = schedules::all(rows)?;
                 let permitted = schedules.iter().filter(|schedule| {
                     let workflow = &schedule.spec.start.workflow;

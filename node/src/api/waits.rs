@@ -56,7 +56,7 @@ impl WaitsApi {
         for partition in &partitions {
             let freshness = freshness(partition.number, request.stale, None);
             let (run, after) = (run.clone(), after.clone());
-            let read = self.0.read(partition, freshness, move |rows| match &run {
+            let read = self.0.scan(partition, freshness, move |rows| match &run {
                 Some(run) => views::questions_of(rows, run, &after, limit),
                 None => views::questions(rows, &after, limit),
             });

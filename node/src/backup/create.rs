@@ -52,7 +52,7 @@ pub struct Progress {
 /// Why a backup is made.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Occasion {
-    /// It reads only some of the files that it shares with earlier backups.
+    /// It reads back only some of the stored files that it shares with earlier backups.
     Scheduled,
     /// A user relies on this backup, for example before an upgrade. It reads everything that it consists of.
     Requested,
@@ -71,10 +71,8 @@ pub(super) async fn create(
     let previous = verify_place(repository, &reservation).await?;
     confirm_quorum(partitions).await?;
     find_archived(groups, repository, &reservation, previous.as_ref()).await?;
-    let mut checkpoint = groups.checkpoint().await?;
-    if occasion == Occasion::Requested {
-        checkpoint = blocking(move || checkpoint.verify_tables().map(|()| checkpoint)).await??;
-    }
+    let checkpoint = groups.checkpoint().await?;
+    let checkpoint = blocking(move || checkpoint.verify_tables().map(|()| checkpoint)).await??;
     let mut manifest = describe(&checkpoint, groups.this(), &reservation)?;
     let known = known_files(previous.as_ref(), &manifest);
     let total_bytes = checkpoint.files().iter().map(|file| file.bytes).sum();

@@ -74,6 +74,7 @@ pub(super) async fn maintain<M: Machine>(groups: Arc<Groups<M>>, replica: Replic
             let fault = replica.state.mark_diverged(index).await;
             stop(&replica, &fault).await;
         }
+        fault = replica.state.damage() => stop(&replica, &fault).await,
         fault = replica.consensus.must_stop() => stop(&replica, &fault).await,
         ended = replica.consensus.ended() => if let Some(cause) = ended {
             handle_dead_consensus(&replica, &cause).await;

@@ -15,7 +15,7 @@ use tokio::sync::{oneshot, watch};
 
 use super::db::{StateDb, prefix};
 use super::effects::{EffectQueue, Effects};
-use super::rows::{Recent, RowSnapshot, Stored};
+use super::rows::{ROWS_UNDER_LOCK_MAX, Recent, RowSnapshot};
 use super::snapshot::{SnapshotId, SnapshotMeta};
 use super::snapshot_parts::{self, PartStaging};
 use super::snapshot_staging::{SnapshotData, Staged, Staging};
@@ -81,18 +81,23 @@ struct Shared<M: Machine> {
     digests: Arc<Mutex<OwnDigests>>,
     /// Why this replica has stopped: it cannot apply an entry, or its rows have diverged.
     fault: OnceLock<StorageFault>,
+    /// The first damage that a reader has found.
+    damage: watch::Sender<Option<StorageFault>>,
 }
 
 impl<M: Machine> Shared<M> {
     fn rows(&self) -> RowSnapshot<'_> {
-        let recent = self.recent.read();
-        let generation = recent.pointer.generation;
-        let stored = Stored {
-            db: &self.db.rocks,
-            group: self.group,
-            generation,
-        };
-        RowSnapshot { stored, recent }
+        self.rows_for(ROWS_UNDER_LOCK_MAX)
+    }
+
+    /// For the times at which no entry waits.
+    fn locked_rows(&self) -> RowSnapshot<'_> {
+        self.rows_for(usize::MAX)
+    }
+
+    fn rows_for(&self, rows_under_lock: usize) -> RowSnapshot<'_> {
+        let (db, recent) = (&self.db.rocks, self.recent.read());
+        RowSnapshot::new(db, self.group, recent, rows_under_lock, &self.damage)
     }
 
     /// Flushes the database, which contains all rows up to entry `last`. Blocking.
@@ -142,6 +147,7 @@ impl<M: Machine> GroupState<M> {
             meter: Meter::default(),
             digests: Arc::new(Mutex::new(digests)),
             fault: OnceLock::new(),
+            damage: watch::Sender::new(None),
         });
         M::verify(&shared.rows()).map_err(|fault| StorageFault::NotOurs {
             cause: format!("partition {}: {}", group.0, fault.0),
@@ -226,6 +232,15 @@ impl<M: Machine> GroupState<M> {
             tracing::error!(%cause, "a diverged replica could not be marked; it will be found again after a restart");
         }
         fault
+    }
+
+    /// Completes when a reader has found a damaged row. Nothing is applied from then on.
+    pub(crate) async fn damage(&self) -> StorageFault {
+        let mut damage = self.shared.damage.subscribe();
+        let found = damage.wait_for(Option::is_some).await;
+        let found = found.ok().and_then(|found| found.clone());
+        let found = found.expect("the sender lives as long as this state");
+        self.shared.fault.get_or_init(|| found).clone()
     }
 
     /// Why this replica has stopped, unless its disk failed.

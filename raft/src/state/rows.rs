@@ -1,10 +1,11 @@
 //! Rows as the state machine and readers see them: recent writes in memory, over the rows in the database.
 //!
 //! The writes in memory are those of whole entries. They reach the database in one batch with the pointer to the last
-//! of these entries, so a reader that holds the lock sees the rows as of one entry.
+//! of these entries, so a reader that holds the lock sees the rows as of one entry. So does a copy of these writes over a
+//! snapshot of the database, if both were taken under the lock.
 
 use std::borrow::Borrow;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
@@ -12,12 +13,15 @@ use bytes::Bytes;
 use foldhash::fast::RandomState;
 use indexmap::{IndexMap, map::Entry};
 use parking_lot::RwLockReadGuard;
+use tokio::sync::watch;
 
 use super::db::{PREFIX_BYTES, index_generation, prefix, stored_key};
 use super::key_gaps::KeyGaps;
 use super::pointer::Pointer;
 use crate::error::StorageFault;
-use crate::platform::rocksdb::{self, DB, Direction, IteratorMode, ReadOptions};
+use crate::platform::rocksdb::{
+    self, DB, Direction, IteratorMode, ReadOptions, SnapshotWithThreadMode,
+};
 use crate::types::GroupId;
 
 /// A scan for this many rows or more leaves the block cache as it is. Such scans read most rows once, for example when
@@ -26,6 +30,11 @@ const LONG_SCAN_ROWS: usize = 64;
 /// A search for the next key passes at most this many deleted rows. Each run that has ended leaves one, so there can be
 /// a million.
 const DELETED_ROWS_MAX: u64 = 1_000;
+/// A reader lets go of the lock after this much work, in rows. Reading them takes about as long as copying the recent writes
+/// of a busy group.
+pub(super) const ROWS_UNDER_LOCK_MAX: usize = 256;
+/// A large row counts as one row for each of these.
+const BYTES_PER_ROW: usize = 4 << 10;
 
 /// Key and value. The key has no group and no generation.
 pub type Row = (Bytes, Bytes);
@@ -37,7 +46,7 @@ type Value = Option<Bytes>;
 pub(super) type Writes = IndexMap<Bytes, Value, RandomState>;
 
 /// What is applied, but not yet in the database.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(super) struct Recent {
     pub(super) writes: BTreeMap<RecentKey, Value>,
     pub(super) bytes: usize,
@@ -59,11 +68,37 @@ impl Recent {
         self.writes
             .get(&RecentKey::from(Bytes::copy_from_slice(key)))
     }
+
+    /// The writes with `from <= key < to` in order, of which those in `newest` replace the others.
+    fn merged_with<'a>(
+        &'a self,
+        newest: Option<&'a Writes>,
+        (from, to): (&'a [u8], &'a [u8]),
+    ) -> impl Iterator<Item = (&'a Bytes, &'a Value)> {
+        let range = (Bound::Included(from), Bound::Excluded(to));
+        let recent = self.writes.range::<[u8], _>(range);
+        let mut recent = recent.map(|(key, value)| (&key.whole, value)).peekable();
+        let newest: BTreeMap<&Bytes, &Value> = newest
+            .into_iter()
+            .flatten()
+            .filter(|(key, _)| from <= &key[..] && &key[..] < to)
+            .collect();
+        let mut newest = newest.into_iter().peekable();
+        std::iter::from_fn(move || {
+            let Some(&(newest_key, _)) = newest.peek() else {
+                return recent.next();
+            };
+            recent.next_if(|(key, _)| *key < newest_key).or_else(|| {
+                recent.next_if(|(key, _)| *key == newest_key);
+                newest.next()
+            })
+        })
+    }
 }
 
 /// A key with a copy of its first 48 bytes. Most comparisons need only these, and do not follow the pointer to the
 /// whole key. If the id of a run is a UUID, the keys of its journal have no more.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct RecentKey {
     first: [u128; 3],
     pub(super) whole: Bytes,
@@ -92,16 +127,29 @@ type StoredRow = (Box<[u8]>, Box<[u8]>);
 /// The rows of one group and generation in the database.
 #[derive(Clone, Copy)]
 pub(super) struct Stored<'a> {
-    pub(super) db: &'a DB,
-    pub(super) group: GroupId,
-    pub(super) generation: u32,
+    db: &'a DB,
+    /// `None` stands for the present rows.
+    snapshot: Option<&'a SnapshotWithThreadMode<'a, DB>>,
+    group: GroupId,
+    generation: u32,
 }
 
-impl Stored<'_> {
+impl<'a> Stored<'a> {
+    pub(super) fn new(db: &'a DB, group: GroupId, generation: u32) -> Self {
+        Self {
+            db,
+            snapshot: None,
+            group,
+            generation,
+        }
+    }
+
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StorageFault> {
-        let found = self
-            .db
-            .get_pinned(stored_key(self.group, self.generation, key));
+        let key = stored_key(self.group, self.generation, key);
+        let found = match self.snapshot {
+            Some(snapshot) => snapshot.get_pinned(key),
+            None => self.db.get_pinned(key),
+        };
         let found = found.map_err(|cause| StorageFault::reading("the state", cause))?;
         Ok(found.map(|value| Bytes::copy_from_slice(&value)))
     }
@@ -135,17 +183,10 @@ impl Stored<'_> {
         if from >= to || limit == 0 {
             return Ok(Vec::new());
         }
-        let range = (Bound::Included(from), Bound::Excluded(to));
-        let recent = recent.writes.range::<[u8], _>(range);
-        let mut writes: BTreeMap<&Bytes, &Value> =
-            recent.map(|(key, value)| (&key.whole, value)).collect();
-        let newest = newest.into_iter().flatten();
-        let newest = newest.filter(|(key, _)| from <= &key[..] && &key[..] < to);
-        writes.extend(newest);
-        let mut writes = writes.into_iter().peekable();
+        let mut writes = recent.merged_with(newest, (from, to)).peekable();
         let mut rows = Vec::new();
         for item in self.iterate(from, to, limit) {
-            let (key, value) = item.map_err(|cause| StorageFault::io("scanning rows", cause))?;
+            let (key, value) = item.map_err(|cause| StorageFault::reading("the state", cause))?;
             let key = Bytes::copy_from_slice(&key[8..]);
             while let Some((added, value)) = writes.next_if(|(added, _)| **added < key) {
                 rows.extend(value.clone().map(|value| (added.clone(), value)));
@@ -183,8 +224,11 @@ impl Stored<'_> {
         options.fill_cache(limit < LONG_SCAN_ROWS);
         options.set_iterate_lower_bound(low.clone());
         options.set_iterate_upper_bound(high);
-        self.db
-            .iterator_opt(IteratorMode::From(&low, Direction::Forward), options)
+        let mode = IteratorMode::From(&low, Direction::Forward);
+        match self.snapshot {
+            Some(snapshot) => snapshot.iterator_opt(mode, options),
+            None => self.db.iterator_opt(mode, options),
+        }
     }
 }
 
@@ -245,28 +289,68 @@ impl Overlay<'_> {
     }
 }
 
-/// The rows of one group as of one applied entry. No entry is applied while it exists, so drop it soon.
+/// The rows of one group as of one applied entry.
+///
+/// It begins under the lock, and no entry is applied meanwhile. Once it has read many rows, it continues with a copy, so that
+/// a long read delays no commit.
 pub struct RowSnapshot<'a> {
-    pub(super) stored: Stored<'a>,
-    pub(super) recent: RwLockReadGuard<'a, Recent>,
+    stored: Stored<'a>,
+    source: RefCell<Source<'a>>,
+    rows_until_copy: Cell<usize>,
+    /// Gets the first damage that a read finds.
+    damage: &'a watch::Sender<Option<StorageFault>>,
 }
 
-impl RowSnapshot<'_> {
+enum Source<'a> {
+    Locked(RwLockReadGuard<'a, Recent>),
+    Copied(Box<(Recent, SnapshotWithThreadMode<'a, DB>)>),
+}
+
+impl Source<'_> {
+    fn recent(&self) -> &Recent {
+        match self {
+            Self::Locked(recent) => recent,
+            Self::Copied(copy) => &copy.0,
+        }
+    }
+}
+
+impl<'a> RowSnapshot<'a> {
+    pub(super) fn new(
+        db: &'a DB,
+        group: GroupId,
+        recent: RwLockReadGuard<'a, Recent>,
+        rows_under_lock: usize,
+        damage: &'a watch::Sender<Option<StorageFault>>,
+    ) -> Self {
+        Self {
+            stored: Stored::new(db, group, recent.pointer.generation),
+            source: RefCell::new(Source::Locked(recent)),
+            rows_until_copy: Cell::new(rows_under_lock),
+            damage,
+        }
+    }
+
     /// The last applied log index, or 0 before the first entry.
     pub fn applied(&self) -> u64 {
-        self.recent.pointer.last.map_or(0, |id| id.index)
+        let last = self.source.borrow().recent().pointer.last;
+        last.map_or(0, |id| id.index)
     }
 
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StorageFault> {
-        match self.recent.get(key) {
+        let found = self.read(|stored, recent| match recent.get(key) {
             Some(value) => Ok(value.clone()),
-            None => self.stored.get(key),
-        }
+            None => stored.get(key),
+        })?;
+        self.count_work(found.iter());
+        Ok(found)
     }
 
     /// Returns rows with `from <= key < to` in order, at most `limit`.
     pub fn scan(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Row>, StorageFault> {
-        self.stored.scan(&self.recent, None, (from, to), limit)
+        let rows = self.read(|stored, recent| stored.scan(recent, None, (from, to), limit))?;
+        self.count_work(rows.iter().map(|(_, value)| value));
+        Ok(rows)
     }
 
     /// Calls `each` with the key of every index row of this kind, in order. They are those of
@@ -281,6 +365,41 @@ impl RowSnapshot<'_> {
             each(&key[8..]);
         }
         Ok(())
+    }
+
+    fn read<T>(
+        &self,
+        read: impl FnOnce(Stored<'_>, &Recent) -> Result<T, StorageFault>,
+    ) -> Result<T, StorageFault> {
+        let source = self.source.borrow();
+        let snapshot = match &*source {
+            Source::Locked(_) => None,
+            Source::Copied(copy) => Some(&copy.1),
+        };
+        let stored = Stored {
+            snapshot,
+            ..self.stored
+        };
+        read(stored, source.recent()).inspect_err(|fault| {
+            if matches!(fault, StorageFault::Corrupt { .. }) {
+                self.damage
+                    .send_modify(|first| _ = first.get_or_insert_with(|| fault.clone()));
+            }
+        })
+    }
+
+    fn count_work<'v>(&self, values: impl Iterator<Item = &'v Bytes>) {
+        let rows: usize = values.map(|value| 1 + value.len() / BYTES_PER_ROW).sum();
+        let left = self.rows_until_copy.get().saturating_sub(rows.max(1));
+        self.rows_until_copy.set(left);
+        let mut source = self.source.borrow_mut();
+        if left == 0
+            && let Source::Locked(recent) = &*source
+        {
+            // The database gets only rows that are still among the recent ones, so both describe the same entry.
+            let copy = (Recent::clone(recent), self.stored.db.snapshot());
+            *source = Source::Copied(Box::new(copy));
+        }
     }
 }
 

@@ -32,11 +32,7 @@ impl StateDb {
         visit: impl FnOnce(&mut Overlay<'_>) -> T,
     ) -> (T, Writes) {
         let (recent, gaps) = (Recent::default(), RefCell::default());
-        let stored = Stored {
-            db: &self.rocks,
-            group,
-            generation: pointer.generation,
-        };
+        let stored = Stored::new(&self.rocks, group, pointer.generation);
         let mut overlay = Overlay {
             stored,
             recent: &recent,

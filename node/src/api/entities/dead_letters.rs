@@ -40,7 +40,7 @@ impl EntitiesApi {
         let (mut page, mut positions) = (MergedPage::new(), Vec::new());
         for partition in partitions {
             let (filter, after) = (filter.clone(), after.clone());
-            let read = self.0.read(&partition, freshness, move |rows| {
+            let read = self.0.scan(&partition, freshness, move |rows| {
                 views::dead_letters(rows, &filter, after, limit)
             });
             let ((letters, end), position) = read.await?;

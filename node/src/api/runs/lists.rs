@@ -41,7 +41,7 @@ impl RunsApi {
         for partition in self.0.partitions_for(Hop::First)? {
             let (filters, after) = (filters.clone(), after.clone());
             let freshness = freshness(partition.number, request.stale, None);
-            let read = self.0.read(&partition, freshness, move |rows| {
+            let read = self.0.scan(&partition, freshness, move |rows| {
                 views::list_any(rows, &filters, &after, limit)
             });
             let ((runs, end), position) = read.await?;
@@ -94,13 +94,13 @@ impl RunsApi {
         filter: Filter,
         counts: Counts,
     ) -> Result<(Counts, v1::Position), Status> {
-        let read = self.0.read(partition, freshness, move |rows| {
+        let read = self.0.scan(partition, freshness, move |rows| {
             let mut counter = Counter::new(rows, filter, counts)?;
             counter.advance(rows).map(|()| counter)
         });
         let (mut counter, position) = read.await?;
         while !counter.is_done() {
-            let read = self.0.read(partition, Freshness::Stale, move |rows| {
+            let read = self.0.scan(partition, Freshness::Stale, move |rows| {
                 counter.advance(rows).map(|()| counter)
             });
             (counter, _) = read.await?;
@@ -120,7 +120,7 @@ impl RunsApi {
         let (mut all, mut positions) = (ErrorReport::default(), Vec::new());
         for partition in self.0.partitions_for(Hop::First)? {
             let filter = filter.clone();
-            let read = self.0.read(&partition, freshness, move |rows| {
+            let read = self.0.scan(&partition, freshness, move |rows| {
                 ErrorReport::read(rows, &filter)
             });
             let (found, position) = read.await?;

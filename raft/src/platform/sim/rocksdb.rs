@@ -445,6 +445,11 @@ pub struct SnapshotWithThreadMode<'a, D> {
     reason = "the names and signatures are RocksDB's"
 )]
 impl<D> SnapshotWithThreadMode<'_, D> {
+    #[expect(clippy::unnecessary_wraps, reason = "the signature is RocksDB's")]
+    pub(crate) fn get_pinned(&self, key: impl AsRef<[u8]>) -> Result<Option<Pinned>, Error> {
+        Ok(self.rows.get(key.as_ref()).cloned().map(Pinned))
+    }
+
     pub(crate) fn iterator_opt(
         &self,
         mode: IteratorMode<'_>,

@@ -202,11 +202,7 @@ impl<M: Machine> Applier<M> {
     fn apply_commands(&mut self, entry: &StoredEntry) -> Result<AppliedCommands<M>, StorageFault> {
         let (group, index) = (self.shared.group, entry.id.index);
         let recent = self.shared.recent.read();
-        let stored = Stored {
-            db: &self.shared.db.rocks,
-            group,
-            generation: recent.pointer.generation,
-        };
+        let stored = Stored::new(&self.shared.db.rocks, group, recent.pointer.generation);
         let mut overlay = Overlay {
             stored,
             recent: &recent,
@@ -293,7 +289,7 @@ impl<M: Machine> Applier<M> {
 
     /// Rebuilds the machine, and stores the index rows that it has made from all rows.
     fn rebuild(&mut self) -> Result<(), StorageFault> {
-        self.machine.rebuild(&self.shared.rows());
+        self.machine.rebuild(&self.shared.locked_rows());
         let changes = self.machine.take_index_changes();
         let (group, db) = (self.shared.group, &self.shared.db);
         let generation = self.shared.recent.read().pointer.generation;

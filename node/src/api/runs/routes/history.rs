@@ -150,7 +150,7 @@ async fn run_history(
         counting &= api.level(partition).await? >= levels::ENDED_RUNS_COUNTED;
         for part in 0..params.last.minutes() / MINUTES_IN_ONE_READ {
             let first = Timestamp(from_ms + part * MINUTES_IN_ONE_READ * MINUTE_MS);
-            let read = api.read(partition, Freshness::Stale, move |rows| {
+            let read = api.scan(partition, Freshness::Stale, move |rows| {
                 views::ended_runs(rows, first, MINUTES_IN_ONE_READ)
             });
             let (found, _) = read.await?;
