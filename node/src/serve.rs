@@ -250,6 +250,8 @@ pub struct Node {
     stop: watch::Sender<bool>,
     tasks: Mutex<JoinSet<()>>,
     consensus: Option<Runtime>,
+    /// Runs the leader tasks, which renew leases however many calls wait for the threads of the API.
+    leaders: Option<Runtime>,
     /// Serves the admin port, which has to answer while the threads of the API wait for the disk.
     admin: Option<Runtime>,
 }
@@ -279,7 +281,7 @@ fn connection_limits(settings: &Settings, connections_max: usize) -> Limits {
 }
 
 impl Node {
-    /// Starts a node on the current runtime. Consensus gets a runtime of its own.
+    /// Starts a node on the current runtime. Consensus and the leader tasks get runtimes of their own.
     pub async fn start(settings: Settings) -> Result<Self, ServeError> {
         install_metrics();
         let connections_max = system::raise_open_files();
@@ -331,10 +333,11 @@ impl Node {
             stop,
             tasks: Mutex::new(JoinSet::new()),
             consensus: Some(consensus),
+            leaders: None,
             admin: None,
         };
         node.follow_certificate(tls.as_ref(), &clock, &stopped);
-        node.spawn_partitions(&settings, handles, &clock, &stopped);
+        node.spawn_partitions(&settings, handles, &clock, &stopped)?;
         let limits = connection_limits(&settings, connections_max);
         node.spawn_api(&settings, listeners.api, limits, tls, &clock)?;
         node.spawn_admin(listeners.admin, limits.for_admin(), &stopped)?;
@@ -344,12 +347,12 @@ impl Node {
     }
 
     fn spawn_partitions(
-        &self,
+        &mut self,
         settings: &Settings,
         handles: GroupHandles,
         clock: &Arc<dyn Clock>,
         stopped: &watch::Receiver<bool>,
-    ) {
+    ) -> Result<(), ServeError> {
         let context = Arc::new(self.context(settings, Arc::clone(clock)));
         self.spawn(earlier_term::follow(
             Arc::clone(&context),
@@ -357,13 +360,17 @@ impl Node {
             settings.data.clone(),
             stopped.clone(),
         ));
-        self.spawn(follow_groups(
+        let following = follow_groups(
             Arc::clone(&self.groups),
             Arc::clone(&self.partitions),
             handles,
             context,
             stopped.clone(),
-        ));
+        );
+        let leaders = runtime("holdfast-leader", consensus_threads())?;
+        let leaders = self.leaders.insert(leaders).handle();
+        self.tasks.lock().spawn_on(following, leaders);
+        Ok(())
     }
 
     fn context(&self, settings: &Settings, clock: Arc<dyn Clock>) -> NodeContext {

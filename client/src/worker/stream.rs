@@ -10,6 +10,7 @@
 mod attach;
 mod cuts;
 mod held_runs;
+mod in_flight;
 mod open_stream;
 mod pending_saves;
 mod route;
@@ -318,6 +319,9 @@ impl PartitionStream {
         if self.shutting_down.is_cancelled() {
             return stream.leave().await;
         }
+        if stream.in_flight.is_full() {
+            return Ok(()); // the worker takes no new work while it cannot report what it has done
+        }
         self.update_run_credit(stream);
         if !stream.is_credit_due {
             return Ok(());
@@ -434,6 +438,7 @@ impl PartitionStream {
     /// Handles a message of the node. `Break`: the stream has to end.
     fn handle(&mut self, stream: &mut OpenStream, message: ToWorker) -> ControlFlow<End> {
         let partition = self.partition;
+        stream.in_flight.note_received(&message);
         match message {
             ToWorker::Drive(drive) => {
                 self.held_runs.add(&drive);

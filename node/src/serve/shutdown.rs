@@ -32,10 +32,11 @@ impl Node {
                 "the shutdown took too long and was aborted; no data is lost"
             );
         }
-        if let Some(consensus) = self.consensus.take() {
-            let ended = tokio::task::spawn_blocking(|| consensus.shutdown_timeout(THREADS_END_MAX));
-            drop(ended.await); // It returns nothing.
-        }
+        let runtimes = [self.consensus.take(), self.leaders.take()];
+        let ended = runtimes.into_iter().flatten().map(|runtime| {
+            tokio::task::spawn_blocking(|| runtime.shutdown_timeout(THREADS_END_MAX))
+        });
+        join_all(ended).await;
     }
 
     /// Moves leadership away, ends the calls that are under way, closes consensus with its databases, redirects the
@@ -92,9 +93,13 @@ impl Node {
 impl Drop for Node {
     /// An async task must not drop a runtime, because that blocks.
     fn drop(&mut self) {
-        for runtime in [self.consensus.take(), self.admin.take()]
-            .into_iter()
-            .flatten()
+        for runtime in [
+            self.consensus.take(),
+            self.leaders.take(),
+            self.admin.take(),
+        ]
+        .into_iter()
+        .flatten()
         {
             runtime.shutdown_background();
         }

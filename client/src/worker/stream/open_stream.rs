@@ -17,6 +17,7 @@ use tokio::{
 };
 use tonic::Streaming;
 
+use super::in_flight::InFlight;
 use crate::worker::stream_message::StreamMessage;
 
 /// The number of heartbeats that are remembered until they are echoed.
@@ -35,8 +36,11 @@ pub(super) struct Disconnected;
 )]
 pub(super) struct OpenStream {
     out: mpsc::Sender<StreamMessage>,
-    /// Messages behind a large one that is being sent.
+    /// Messages behind a large one that is being sent, or behind too many that are not answered.
     waiting: VecDeque<StreamMessage>,
+    pub(super) in_flight: InFlight,
+    /// Whether the stream is about to end, and waits for nothing any more.
+    is_flushing: bool,
     /// `None`: the node accepts only whole messages.
     parts: Option<PartSender>,
     received_parts: PartReceiver,
@@ -91,6 +95,8 @@ impl OpenStream {
         Self {
             out,
             waiting: VecDeque::new(),
+            in_flight: InFlight::default(),
+            is_flushing: false,
             parts: welcome.accepts_parts.then(PartSender::default),
             received_parts: PartReceiver::default(),
             must_confirm_part: false,
@@ -142,8 +148,12 @@ impl OpenStream {
             return self.waiting.pop_front();
         };
         if !parts.is_sending() {
+            if self.in_flight.is_full() && !self.is_flushing {
+                return None;
+            }
             let message = self.waiting.pop_front()?;
             let bytes = message.encoded_len();
+            self.in_flight.note_sent(&message, bytes);
             if !parts.must_split(bytes) {
                 self.sent_bytes += bytes;
                 return Some(message);
@@ -187,6 +197,7 @@ impl OpenStream {
         if let Some(parts) = &mut self.parts {
             parts.stop_splitting();
         }
+        self.is_flushing = true;
         self.send_waiting().await
     }
 
@@ -194,6 +205,7 @@ impl OpenStream {
         &mut self,
         is_stalled: &AtomicBool,
     ) -> Result<(), Disconnected> {
+        self.in_flight.forget_older_than(2 * self.term);
         self.heartbeat += 1;
         let number = self.earlier_heartbeats + self.heartbeat;
         self.unanswered.push_back((number, Instant::now()));
@@ -202,7 +214,8 @@ impl OpenStream {
         }
         let heartbeat = FromWorker::Beat(v1::Beat {
             number,
-            delayed: self.parts.as_ref().is_some_and(PartSender::is_sending),
+            delayed: !self.waiting.is_empty()
+                || self.parts.as_ref().is_some_and(PartSender::is_sending),
             stalled: is_stalled.load(Ordering::Relaxed),
         });
         self.send_now(heartbeat.into()).await
