@@ -101,6 +101,12 @@ enum Command {
         after_help = "Examples:\n  holdfast dead-letter list\n  holdfast dead-letter retry account-ada salary-3"
     )]
     DeadLetter(commands::dead_letter::DeadLetter),
+    /// Pause and resume all runs of a workflow
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  holdfast workflow pause import\n  holdfast workflow resume import"
+    )]
+    Workflow(commands::workflow::Workflow),
     /// Manage workflow versions
     #[command(
         subcommand,
@@ -300,6 +306,7 @@ fn call(cli: Cli, matches: &ArgMatches) -> Result<(), Failure> {
         Command::Step(step) => block_on(step.call(&globals()?)),
         Command::Wait(wait) => block_on(wait.call(&globals()?)),
         Command::DeadLetter(letter) => block_on(letter.call(&globals()?)),
+        Command::Workflow(workflow) => block_on(workflow.call(&globals()?)),
         Command::Deploy(deploy) => block_on(deploy.call(&globals()?)),
         Command::Limit(limit) => block_on(limit.call(&globals()?)),
         Command::Schedule(schedule) => block_on(schedule.call(&globals()?)),

@@ -76,6 +76,8 @@ calls! {
     set_current(WorkflowsClient.set_current: v1::SetCurrentRequest, CALL) -> v1::SetCurrentReply;
     /// Lets a share of the new runs use another version of a workflow.
     set_ramp(WorkflowsClient.set_ramp: v1::SetRampRequest, CALL) -> v1::SetRampReply;
+    /// Pauses or resumes a workflow. While it is paused, starts are kept, and its runs get workers only for undos.
+    set_paused(WorkflowsClient.set_paused: v1::SetPausedRequest, CALL) -> v1::SetPausedReply;
     /// Removes a version of a workflow that neither open nor new runs use.
     retire_version(WorkflowsClient.retire: v1::RetireVersionRequest, CALL) -> v1::RetireVersionReply;
     /// Replays open runs on a connected worker that has registered this version, and returns those that its code does

@@ -98,11 +98,23 @@ impl Client {
     /// # Errors
     /// Returns `Unavailable` if no node answers.
     pub async fn schedules(&self) -> Result<Vec<v1::ScheduleInfo>, ClientError> {
-        let request = v1::ListSchedulesRequest {};
+        const PAGE_SIZE: u32 = 500;
         let send =
             |channel, request| async move { SchedulesClient::new(channel).list(request).await };
-        let reply = self.caller().call(None, request, send).await?;
-        Ok(reply.schedules)
+        let (mut schedules, mut page_token) = (Vec::new(), String::new());
+        loop {
+            let request = v1::ListSchedulesRequest {
+                page_size: PAGE_SIZE,
+                page_token,
+                ..v1::ListSchedulesRequest::default()
+            };
+            let page = self.caller().call(None, request, send).await?;
+            schedules.extend(page.schedules);
+            page_token = page.next_page_token;
+            if page_token.is_empty() {
+                return Ok(schedules);
+            }
+        }
     }
 }
 

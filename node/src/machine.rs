@@ -295,6 +295,7 @@ impl Machine for Engine {
             Effect::Due(_)
             | Effect::LimitWaits { .. }
             | Effect::ScheduleDue { .. }
+            | Effect::WorkflowPaused { .. }
             | Effect::ConfirmStop { .. } => Dirty::Indexes,
             Effect::RequestSettled { .. }
             | Effect::Emitted(_)

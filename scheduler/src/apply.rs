@@ -10,7 +10,7 @@ use crate::{
             store_part,
         },
         cluster::{become_leader, change_keys, jump_clock, set_setting},
-        deploys::{deploy, diverged_runs, move_run, ramp_version, retire_version},
+        deploys::{deploy, diverged_runs, move_run, pause_workflow, ramp_version, retire_version},
         entities,
         leases::{attach, expire_leases, grant_lease, return_leases, room},
         limits::{admit_waiters, set_limit},
@@ -175,6 +175,9 @@ fn apply_client_command<R: Rows>(
             on_cluster(context, command, setting, set_setting::apply)
         }
         ClientCommand::RampVersion(ramp) => on_cluster(context, command, ramp, ramp_version::apply),
+        ClientCommand::PauseWorkflow(pause) => {
+            on_cluster(context, command, pause, pause_workflow::apply)
+        }
         ClientCommand::RetireVersion(retire) => {
             on_cluster(context, command, retire, retire_version::apply)
         }

@@ -14,9 +14,12 @@ use std::{
 use crate::{
     commands::second_tries,
     commands::{requests::open_requests, starts::open_input, waits::signal},
-    effect::Effect,
+    effect::{Effect, Needs},
     entry::{Requester, Work},
-    ids::{BatchPlace, FeatureLevel, Fence, LimitName, LogIndex, Name, RunId, Seq, Slot, Ticket},
+    ids::{
+        BatchPlace, FeatureLevel, Fence, LimitName, LogIndex, Name, RunId, Seq, SessionId, Slot,
+        Ticket,
+    },
     index_rows, levels,
     memory_indexes::MemoryIndexes,
     pending_rows::PendingRows,
@@ -29,7 +32,7 @@ use crate::{
         ended_runs::{EndedRuns, minute_of_day},
         limit::Limit,
         loss::Loss,
-        run::{FinishedRun, LastFold, Mode, PartitionRow, RestartData, Run},
+        run::{FinishedRun, LastFold, Mode, PartitionRow, RestartData, Run, Session},
     },
 };
 
@@ -204,11 +207,25 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
         };
         for (key, row) in self.pending.take_all() {
             self.has_written |= is_change(&key);
+            self.indexes.registry.update(&key, row.as_ref());
             match row {
                 Some(row) => self.rows.put(key, row),
                 None => self.rows.delete(key),
             }
         }
+    }
+
+    /// Whether a session can take such work, after what the current command has changed.
+    pub fn has_worker_for(&self, needs: &Needs) -> bool {
+        let first = Key::Session(SessionId(0));
+        let mut changed = self
+            .pending
+            .range(Bound::Included(&first))
+            .take_while(|(key, _)| matches!(key, Key::Session(_)));
+        let is_unchanged =
+            |session: &Session| self.pending.get(&Key::Session(session.id)).is_none();
+        changed.any(|(_, row)| matches!(row, Some(Row::Session(new)) if new.can_take(needs)))
+            || self.indexes.registry.serving(needs).any(is_unchanged)
     }
 
     /// Whether the run was open before the current command.

@@ -150,8 +150,10 @@ pub const GROUP_ROLES_MAX: usize = 500;
 /// The sessions of people, which are in the same row. The oldest one makes room for a new one.
 pub const SIGN_INS_MAX: usize = 2_000;
 pub const SIGN_INS_PER_PERSON_MAX: usize = 10;
-/// Creating one reads all of them, and so does a leader when it starts.
-pub const SCHEDULES_MAX: usize = 1_000;
+/// A node reads all of them when it starts, and keeps their names and next times in memory.
+pub const SCHEDULES_MAX: usize = 100_000;
+/// The same below level `MANY_SCHEDULES`.
+pub const FEW_SCHEDULES_MAX: usize = 1_000;
 /// The size of the input of the runs that a schedule starts. Each of its times writes its row again.
 pub const SCHEDULE_INPUT_BYTES_MAX: usize = 16 * 1024;
 /// The requested runs of a schedule that have not started yet. Their times are stored in its row.

@@ -10,8 +10,8 @@ use crate::{
     entry::{
         AnswerKind, ChangeDeadLetters, ChangePeople, ChangeRun, ChangeSchedule, Choice,
         ClientCommand, CompleteStep, EntityRepair, KeyChange, LetterAction, LimitSpec, MoveRun,
-        PeopleChange, RampVersion, RepairEntity, RestartRun, RetryNow, ScheduleChange, SetLimit,
-        StatedOutcome,
+        PauseWorkflow, PeopleChange, RampVersion, RepairEntity, RestartRun, RetryNow,
+        ScheduleChange, SetLimit, StatedOutcome,
     },
     ids::{Digest, FeatureLevel, Name, RequestId, RunId, Version},
     large_payload, levels,
@@ -48,6 +48,7 @@ impl ClientCommand {
             Self::RetireVersion(retire) => of_workflow("retire-version", &retire.workflow)
                 .with_version(retire.version, CallKind::RetireVersion, retire.request.as_ref()).frees_space(),
             Self::RampVersion(ramp) => of_ramp(ramp),
+            Self::PauseWorkflow(pause) => of_pause(pause).frees_space(),
             Self::SetLimit(set) => of_limit(set).frees_space(),
             Self::SetSetting(set) => of_part("set-setting", ClusterPart::Setting(set.name.clone()))
                 .recorded(set.value.as_str())
@@ -132,6 +133,8 @@ pub enum CallKind {
     /// Nodes have made the change, and not a command.
     NodeChange = 32,
     UpdateSchedule = 33,
+    PauseWorkflow = 34,
+    ResumeWorkflow = 35,
 }
 
 /// A change of a run that needs nothing but a reason. All layers handle these alike, so a new one needs little more
@@ -295,6 +298,17 @@ fn of_ramp(ramp: &RampVersion) -> CommandInfo<'_> {
     of_workflow("ramp-version", &ramp.workflow)
         .recorded(format!("v{} for {} %", ramp.version, ramp.percent))
         .once(CallKind::RampVersion, ramp.request.as_ref(), &arguments)
+}
+
+fn of_pause(pause: &PauseWorkflow) -> CommandInfo<'_> {
+    let (name, kind) = if pause.is_paused {
+        ("pause-workflow", CallKind::PauseWorkflow)
+    } else {
+        ("resume-workflow", CallKind::ResumeWorkflow)
+    };
+    of_workflow(name, &pause.workflow)
+        .recorded("")
+        .once(kind, pause.request.as_ref(), &[])
 }
 
 fn of_limit(set: &SetLimit) -> CommandInfo<'_> {

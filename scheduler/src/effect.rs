@@ -87,6 +87,8 @@ pub enum Effect {
         schedule: Name,
         at: Option<Timestamp>,
     },
+    /// A workflow was paused or resumed.
+    WorkflowPaused { workflow: Name, is_paused: bool },
     SessionAttached {
         session: SessionId,
         queue: Name,

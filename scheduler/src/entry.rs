@@ -14,7 +14,10 @@ mod worker_commands;
 use bytes::Bytes;
 
 pub use self::{
-    deploys::{Deploy, MoveOption, MoveRun, RampVersion, RestartPoint, RestartRun, RetireVersion},
+    deploys::{
+        Deploy, MoveOption, MoveRun, PauseWorkflow, RampVersion, RestartPoint, RestartRun,
+        RetireVersion,
+    },
     entities::{
         ChangeDeadLetters, Commit, EntityRepair, EntitySpec, HandledRequest, LetterAction,
         RepairEntity, RequestSpec, SettleOutgoing, StateChange,
@@ -174,6 +177,7 @@ pub enum ClientCommand {
     RepairEntity(RepairEntity),
     ChangeDeadLetters(ChangeDeadLetters),
     SettleOutgoing(SettleOutgoing),
+    PauseWorkflow(PauseWorkflow),
 }
 
 /// Changes the list of API keys.

@@ -191,6 +191,9 @@ fn explain_open_run<R: ReadRows + ?Sized>(
     {
         return explain_step(rows, queues, run, step, now);
     }
+    if let Some(sentence) = pause::of_workflow(rows, run, now)? {
+        return Ok(sentence);
+    }
     Ok(match &run.mode {
         Mode::Paused {
             reason,

@@ -354,3 +354,7 @@ pub const UNDOS_PASS_LIMITS: FeatureLevel = RELEASE_0_6_0;
 pub const LIMITS_FOLLOW_WORKERS: FeatureLevel = RELEASE_0_6_0;
 /// A worker that lacks the version which new runs take is told that they wait.
 pub const MISSING_ROLLOUT_WARNING: FeatureLevel = RELEASE_0_6_0;
+/// A partition can have `bounds::SCHEDULES_MAX` schedules.
+pub const MANY_SCHEDULES: FeatureLevel = RELEASE_0_6_0;
+/// Workflows can be paused (`PauseWorkflow`).
+pub const PAUSED_WORKFLOWS: FeatureLevel = RELEASE_0_6_0;

@@ -8,6 +8,7 @@ mod deadlines;
 mod limit_queue;
 mod limited_steps;
 mod ready;
+mod registry;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -34,6 +35,7 @@ pub use deadlines::Deadlines;
 pub use limit_queue::LimitQueue;
 pub use limited_steps::LimitedSteps;
 pub use ready::{ClassCounts, ReadyIndex};
+pub use registry::Registry;
 
 /// Positions in queues are counted no further than this, because nothing is applied meanwhile.
 const POSITIONS_COUNTED_MAX: usize = 10_000;
@@ -64,6 +66,7 @@ pub struct MemoryIndexes {
     pub limited_steps: LimitedSteps,
     /// The dead letters that are queued again at entities which have a worker, or wait for one.
     pub retried_letters: usize,
+    pub registry: Registry,
 }
 
 /// What counts against the capacity of a worker.
@@ -120,6 +123,14 @@ impl MemoryIndexes {
         leases.is_some_and(|leases| leases.contains_key(&fence))
     }
 
+    /// The indexes of everything but the runs, which `update` adds.
+    pub fn without_runs<R: ReadRows + ?Sized>(rows: &R) -> Result<Self, Fault> {
+        Ok(Self {
+            registry: Registry::read(rows)?,
+            ..Self::default()
+        })
+    }
+
     /// Builds the indexes from the deadlines of all open runs and the ids of the active ones.
     pub fn build<R: ReadRows + ?Sized>(
         rows: &R,
@@ -128,7 +139,7 @@ impl MemoryIndexes {
     ) -> Result<Self, Fault> {
         let mut indexes = Self {
             deadlines: deadlines.into_iter().collect(),
-            ..Self::default()
+            ..Self::without_runs(rows)?
         };
         let mut ignored_effects = Vec::new();
         for id in active {
@@ -140,7 +151,7 @@ impl MemoryIndexes {
     }
 
     pub fn rebuild<R: ReadRows + ?Sized>(rows: &R) -> Result<Self, Fault> {
-        let mut indexes = Self::default();
+        let mut indexes = Self::without_runs(rows)?;
         let mut ignored_effects = Vec::new();
         let first = Key::Run(RunId::from_stored(""));
         rows.scan(

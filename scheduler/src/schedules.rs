@@ -20,16 +20,30 @@ const OPEN_RUNS_LOOKED_AT_MAX: usize = 10_000;
 /// In the order of their names.
 pub fn all<R: ReadRows + ?Sized>(rows: &R) -> Result<Vec<Arc<Schedule>>, Fault> {
     let mut schedules = Vec::new();
-    let first = Key::Schedule(Name::from_stored(""));
+    visit(rows, "", |schedule| {
+        schedules.push(schedule);
+        Ok(true)
+    })?;
+    Ok(schedules)
+}
+
+/// Visits the schedules from this name on, in the order of their names, as long as `each` returns true.
+pub fn visit<R: ReadRows + ?Sized>(
+    rows: &R,
+    first: &str,
+    mut each: impl FnMut(Arc<Schedule>) -> Result<bool, Fault>,
+) -> Result<(), Fault> {
+    let first = Key::Schedule(Name::from_stored(first));
     let all = KeyRange::starting_at(first, PrefixDepth::Kind);
+    let mut goes_on = Ok(true);
     rows.scan(&all, &mut |_, row| {
         let Row::Schedule(schedule) = row else {
             return false;
         };
-        schedules.push(schedule);
-        true
+        goes_on = each(schedule);
+        matches!(goes_on, Ok(true))
     })?;
-    Ok(schedules)
+    goes_on.map(drop)
 }
 
 /// The open runs whose ids have the name of this schedule and a time. An earlier schedule with the
@@ -57,11 +71,10 @@ pub fn open_runs<R: ReadRows + ?Sized>(rows: &R, spec: &ScheduleSpec) -> Result<
 /// The times of all schedules that the leader has to run.
 pub fn all_due<R: ReadRows + ?Sized>(rows: &R) -> Result<Vec<(Name, Timestamp)>, Fault> {
     let mut times = Vec::new();
-    for schedule in all(rows)? {
-        if let Some(at) = due(rows, &schedule)? {
-            times.push((schedule.name(), at));
-        }
-    }
+    visit(rows, "", |schedule| {
+        times.extend(due(rows, &schedule)?.map(|at| (schedule.name(), at)));
+        Ok(true)
+    })?;
     Ok(times)
 }
 

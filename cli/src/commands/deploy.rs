@@ -269,14 +269,23 @@ fn rows(workflows: &[wire::WorkflowInfo]) -> Vec<Vec<String>> {
             partitions.push(workflow.partition.to_string());
         }
     }
+    let is_paused = |name: &str| {
+        let mut parts = workflows.iter().filter(|workflow| workflow.name == name);
+        parts.any(|workflow| workflow.paused_since_unix_ms > 0)
+    };
     let rows = versions
         .into_iter()
         .map(|((name, number, new_runs), (sum, partitions))| {
+            let status = if is_paused(name) {
+                terminal::marked(Mark::Paused, "paused")
+            } else {
+                status(&sum)
+            };
             vec![
                 format!("{name}@v{number}"),
                 new_runs,
                 sum.open_runs.to_string(),
-                status(&sum) + &losses(&sum),
+                status + &losses(&sum),
                 partitions.join(","),
             ]
         });

@@ -164,7 +164,8 @@ fn commands_with(subcommand: &str) -> Vec<String> {
 }
 
 /// Commands that are rarely needed. The overview only names them, so that it fits on a screen.
-const RARE: [&str; 12] = [
+const RARE: [&str; 13] = [
+    "workflow",
     "replay",
     "conformance",
     "restore",

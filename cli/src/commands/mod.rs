@@ -46,6 +46,7 @@ pub mod serve_folder;
 pub mod step;
 pub mod wait;
 pub mod worker;
+pub mod workflow;
 
 use std::{
     fs::OpenOptions,

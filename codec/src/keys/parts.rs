@@ -216,6 +216,8 @@ numbered! {
         31 => RevokeKey,
         32 => NodeChange,
         33 => UpdateSchedule,
+        34 => PauseWorkflow,
+        35 => ResumeWorkflow,
     }
     RetentionClass { 1 => Completed, 2 => Failed, 3 => Id, 4 => WithParent }
     StatusClass {

@@ -5,9 +5,9 @@ use holdfast_scheduler::{
         AdmitWaiters, Advance, AnswerKind, AnswerWait, Attach, AttemptOutcome, BecomeLeader,
         Certainty, ChangeRun, ChildSpec, ClientCommand, CollectExpiredRuns, CompleteStep, Deploy,
         Emit, ExpireLeases, Fallible, GiveUp, GrantLease, IfEnded, LeaderCommand, LimitSpec,
-        MapSpec, MoveOption, MoveRun, Operation, OperationKind, Progress, RampVersion,
-        RememberCall, Report, RequestReply, RestartPoint, RestartRun, RetireVersion, RetryNow,
-        RetryPolicy, ReturnLeases, RunAction, RunOrder, SaveValue, SendRequest, SetLimit,
+        MapSpec, MoveOption, MoveRun, Operation, OperationKind, PauseWorkflow, Progress,
+        RampVersion, RememberCall, Report, RequestReply, RestartPoint, RestartRun, RetireVersion,
+        RetryNow, RetryPolicy, ReturnLeases, RunAction, RunOrder, SaveValue, SendRequest, SetLimit,
         SetSetting, SetShare, Signal, Start, StatedOutcome, StepResult, StepSelector, StepSpec,
         StorePart, TimerSpec, Warning, WithdrawRequest, Withdrawal, Work, WorkflowCutoff,
         WorkflowFailure,
@@ -72,6 +72,7 @@ one_of! {
         141 => SettleOutgoing(settled),
         170 => ChangeDeadLetters(settled),
         150 => SetShare(share),
+        190 => PauseWorkflow(pause),
     }
 
     LeaderCommand {
@@ -129,6 +130,7 @@ message! {
     RememberCall { 1 => name, 2 => request, 3 => digest, 4 => reply }
     MoveRun { 1 => run, 2 => version, 3 => generation, 4 => journal_rows, 5 => request, 120 => option }
     RestartRun { 1 => run, _ => from, 4 => request }
+    PauseWorkflow { 1 => workflow, 2 => is_paused, 3 => request }
     RampVersion { 1 => workflow, 2 => version, 3 => percent, 4 => request }
     RetireVersion { 1 => workflow, 2 => version, 3 => request }
     Deploy { 1 => workflow, 2 => version, 3 => request }

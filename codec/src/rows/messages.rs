@@ -392,7 +392,7 @@ message! {
         191 => declared_by,
     }
     ServedTurn { 1 => priority, 2 => turn }
-    Workflow { 1 => name, 2 => current, 23 => ramp, 24 => failures, 25 => rolled_back_from }
+    Workflow { 1 => name, 2 => current, 23 => ramp, 24 => failures, 25 => rolled_back_from, 26 => paused_since }
     Failures { 1 => count, 2 => last }
     Ramp { 1 => version, 2 => percent }
     VersionRow { 1 => name, 2 => version, 3 => queue, 4 => open, 5 => shape, 100 => entity }

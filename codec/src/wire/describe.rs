@@ -404,6 +404,7 @@ pub fn workflow(partition: u32, workflow: &WorkflowView, now: Timestamp) -> v1::
         ramp_version: workflow.ramp.map_or(0, |ramp| ramp.version.0),
         ramp_percent: workflow.ramp.map_or(0, |ramp| ramp.percent),
         failures_in_a_row: workflow.failures_in_a_row(now),
+        paused_since_unix_ms: workflow.paused_since.map_or(0, |since| since.0),
     }
 }
 

@@ -18,9 +18,9 @@ use holdfast_scheduler::{
     entry::EntitySpec,
     entry::{
         Advance, AnswerKind, AnswerWait, Attach, ChangeRun, Choice, CompleteStep, Deploy, IfEnded,
-        LimitSpec, Operation, Progress, RampVersion, RestartPoint, RestartRun, RetireVersion,
-        RetryNow, ReturnLeases, SaveValue, SetLimit, Signal, Start, StatedOutcome, StepSelector,
-        Warning, WorkflowFailure,
+        LimitSpec, Operation, PauseWorkflow, Progress, RampVersion, RestartPoint, RestartRun,
+        RetireVersion, RetryNow, ReturnLeases, SaveValue, SetLimit, Signal, Start, StatedOutcome,
+        StepSelector, Warning, WorkflowFailure,
     },
     ids::{
         AdvanceNo, DeliveryNo, Digest, Fence, LimitName, Name, OperationNo, ParentSpan, ProcessId,
@@ -336,6 +336,14 @@ pub fn ramp(request: v1::SetRampRequest) -> Checked<RampVersion> {
         workflow: name("name", &request.name)?,
         version: version(request.version)?,
         percent: request.percent,
+        request: optional_request_id(&request.request_id)?,
+    })
+}
+
+pub fn pause_workflow(request: v1::SetPausedRequest) -> Checked<PauseWorkflow> {
+    Ok(PauseWorkflow {
+        workflow: name("name", &request.name)?,
+        is_paused: request.paused,
         request: optional_request_id(&request.request_id)?,
     })
 }

@@ -115,6 +115,7 @@ pub fn rows() -> Vec<(Key, Row)> {
         }),
         failures: None,
         rolled_back_from: None,
+        paused_since: None,
     };
     vec![
         (Key::Run(run()), Row::Run(Arc::new(restarted))),

@@ -147,6 +147,7 @@ pub fn rows() -> Vec<(Key, Row)> {
         ramp: None,
         failures: None,
         rolled_back_from: None,
+        paused_since: None,
     };
     rows.push((Key::Workflow(name("order")), Row::Workflow(workflow)));
     let version = VersionRow {

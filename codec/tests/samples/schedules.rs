@@ -228,6 +228,7 @@ pub fn third_level_rows() -> [(Key, Row); 2] {
             last: Timestamp(7),
         }),
         rolled_back_from: None,
+        paused_since: None,
     };
     [
         (

@@ -1,6 +1,7 @@
 //! Implements the `Schedules` service, which creates, shows and changes schedules and starts runs of them by hand.
 
 mod definition;
+mod list;
 mod requested_runs;
 pub(super) mod routes;
 
@@ -17,11 +18,10 @@ use holdfast_scheduler::{
     ids::{Name, RequestId, RunId},
     reply::{Rejected, Reply},
     rows::TypedRows,
-    schedules,
     values::schedule::{Schedule, ScheduleState, TimeOutcome},
 };
 
-use super::{Api, Call, Hop, access::Caller, freshness, requested_freshness, status};
+use super::{Api, Call, access::Caller, freshness, requested_freshness, status};
 use crate::{
     partitions::Partition,
     time::schedule_times::{BadTiming, Overdue, ScheduleTimes, last_missed},
@@ -47,34 +47,6 @@ grpc_service! {
 }
 
 impl SchedulesApi {
-    async fn list(
-        &self,
-        request: Request<v1::ListSchedulesRequest>,
-    ) -> Result<Response<v1::ListSchedulesReply>, Status> {
-        let (freshness, caller) = (requested_freshness(&request), Caller::current());
-        let mut reply = v1::ListSchedulesReply::default();
-        for partition in self.0.partitions_for(Hop::First)? {
-            let (now, caller) = (partition.approximate_now(), caller.clone());
-            let read = self.0.scan(&partition, freshness, move |rows| {
-                let schedules = schedules::all(rows)?;
-                let permitted = schedules.iter().filter(|schedule| {
-                    let workflow = &schedule.spec.start.workflow;
-                    caller.permits_workflow(workflow.as_str())
-                });
-                let summaries = permitted
-                    .map(|schedule| Ok(summary(schedule, Overdue::find(rows, schedule, now)?)));
-                summaries.collect::<Result<Vec<_>, _>>()
-            });
-            let (schedules, position) = read.await?;
-            reply.schedules.extend(schedules);
-            reply.position.get_or_insert(position);
-        }
-        reply
-            .schedules
-            .sort_by(|one, other| one.name.cmp(&other.name));
-        Ok(Response::new(reply))
-    }
-
     async fn get(
         &self,
         request: Request<v1::GetScheduleRequest>,

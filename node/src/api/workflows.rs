@@ -66,6 +66,7 @@ grpc_service! {
         get_input(v1::GetInputRequest) -> v1::GetInputReply;
         set_current(v1::SetCurrentRequest) -> v1::SetCurrentReply;
         set_ramp(v1::SetRampRequest) -> v1::SetRampReply;
+        set_paused(v1::SetPausedRequest) -> v1::SetPausedReply;
         retire(v1::RetireVersionRequest) -> v1::RetireVersionReply;
         check(v1::CheckVersionRequest) -> v1::CheckVersionReply;
         move_runs(v1::MoveRunsRequest) -> v1::MoveRunsReply;
@@ -172,5 +173,32 @@ impl WorkflowsApi {
             reply.current = reply.current.max(part.current);
         }
         Ok(Response::new(reply))
+    }
+
+    async fn set_paused(
+        &self,
+        request: Request<v1::SetPausedRequest>,
+    ) -> Result<Response<v1::SetPausedReply>, Status> {
+        let call = Call::new(request);
+        let pause = wire::pause_workflow(call.message.clone()).map_err(status::bad_request)?;
+        Caller::current().verify_workflow(pause.workflow.as_str())?;
+        let partitions = self.0.partitions_for(call.hop)?;
+        for partition in &partitions {
+            let (level, what) = (levels::PAUSED_WORKFLOWS, "paused workflows need");
+            self.0.verify_level(partition, level, what).await?;
+        }
+        let convert = |reply, position| match reply {
+            Reply::Done => Ok(v1::SetPausedReply {
+                positions: vec![position],
+            }),
+            _ => Err(status::unexpected_reply("a pause of a workflow")),
+        };
+        let command = ClientCommand::PauseWorkflow(pause);
+        let proposed = self
+            .0
+            .propose_to_each(&partitions, &command, &call, convert);
+        let parts = proposed.await?.into_iter();
+        let positions = parts.flat_map(|part| part.positions).collect();
+        Ok(Response::new(v1::SetPausedReply { positions }))
     }
 }

@@ -224,11 +224,13 @@ impl LeaderTask {
             failpoints::reach_at("lead::before-reload", Path::new(""))
                 .map_err(|fault| Fault(fault.to_string()))?;
             let rows = SnapshotRows(rows);
-            let sessions = views::sessions(&rows)?;
-            // The indexes may have one entry more than the rows. Its effects follow, and have no effect the second
-            // time.
-            let schedules = schedules::all_due(&rows)?;
-            let view = LeaderView::rebuild(&partition.indexes.read(), &sessions, schedules);
+            // The indexes come first, because entries are applied again once many rows are read. They may have one entry
+            // more than the rows. Its effects follow, and have no effect the second time.
+            let indexes = partition.indexes.read();
+            let sessions: Vec<_> = indexes.registry.sessions().cloned().collect();
+            let view = LeaderView::rebuild(&indexes, &sessions, Vec::new());
+            drop(indexes);
+            let view = view.with_schedules(schedules::all_due(&rows)?);
             Ok::<_, Fault>((view, sessions, rows.partition()?.unwrap_or_default()))
         });
         let (view, sessions, group) = match read.await {

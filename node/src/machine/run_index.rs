@@ -114,7 +114,7 @@ fn read(rows: &RowSnapshot<'_>) -> Result<Option<StoredIndex>, Fault> {
 
 /// Reads all open runs, and returns the index rows of all of them.
 fn rebuild<R: ReadRows + ?Sized>(rows: &R) -> Result<(IndexChanges, MemoryIndexes), Fault> {
-    let (mut indexes, mut ignored_effects) = (MemoryIndexes::default(), Vec::new());
+    let (mut indexes, mut ignored_effects) = (MemoryIndexes::without_runs(rows)?, Vec::new());
     let mut changes = IndexChanges {
         replaces_all: true,
         rows: Vec::new(),

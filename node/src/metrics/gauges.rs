@@ -63,12 +63,14 @@ pub(crate) async fn refresh(api: &Api) {
     for partition in api.partitions.all() {
         update_consensus(&partition, labels);
         update_site(api, &partition);
+        // Together, because one of them can take all of the time, such as a limit with very many keys.
         let rows = async {
-            // First, because autoscalers act on these, and a limit with very many keys can take all of the time.
-            queues::update(api, &partition, labels).await;
-            update_runs(&partition, labels).await;
-            schedules::update(&partition, labels).await;
-            update_limits(api, &partition, labels).await;
+            tokio::join!(
+                queues::update(api, &partition, labels),
+                update_runs(&partition, labels),
+                schedules::update(&partition, labels),
+                update_limits(api, &partition, labels),
+            )
         };
         drop(tokio::time::timeout(READ_TIMEOUT, rows).await);
     }

@@ -148,6 +148,7 @@ mod tests {
             ramp: None,
             failures: None,
             rolled_back_from: None,
+            paused_since: None,
         })
     }
 

@@ -140,7 +140,10 @@ async fn schedules_start_their_runs_in_their_own_partitions_and_are_listed_toget
         partitions.insert(partition_of(&cluster, run).await);
     }
     assert!(partitions.len() > 1, "{partitions:?}");
-    let listed = schedules().list(v1::ListSchedulesRequest {}).await.unwrap();
+    let listed = schedules()
+        .list(v1::ListSchedulesRequest::default())
+        .await
+        .unwrap();
     let listed = listed.into_inner().schedules.into_iter();
     assert_eq!(listed.map(|one| one.name).collect::<Vec<_>>(), names);
 }

@@ -20,6 +20,8 @@ pub struct Workflow {
     versions: Vec<Version>,
     /// Runs that have failed or timed out since the last one has completed. 0 if none has for two days.
     failures_in_a_row: u32,
+    /// Since when its runs get workers only for undos. `null` unless it is paused.
+    paused_since: Option<String>,
 }
 
 /// A share of new runs, and the version that they use.
@@ -130,6 +132,7 @@ impl From<v1::WorkflowInfo> for Workflow {
             }),
             versions: versions.collect(),
             failures_in_a_row: workflow.failures_in_a_row,
+            paused_since: format::optional_time(workflow.paused_since_unix_ms),
         }
     }
 }

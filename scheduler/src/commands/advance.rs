@@ -25,7 +25,7 @@ use crate::{
     apply_context::ApplyContext,
     bounds,
     commands::{
-        deploys::{diverged_runs, upgrade_at_fold::upgrade},
+        deploys::{diverged_runs, pause_workflow, upgrade_at_fold::upgrade},
         entities,
         leases::{grant_lease::grant_local_step_leases, lost_lease::lose_driver_lease, room},
         limits::limited_undos,
@@ -222,7 +222,7 @@ fn record_changes<R: Rows>(
     advance: &Advance,
     has_unseen_deliveries: bool,
 ) -> Result<Changes, Fault> {
-    let was_interrupted = is_interrupted(run, advance);
+    let was_interrupted = is_interrupted(context, run, advance);
     let mut changes = record_results(context, run, advance)?;
     changes.is_superseded |=
         run.entity.is_some() && entities::commit::is_outdated(context, run, advance)?;
@@ -294,7 +294,7 @@ fn decide_outcome<R: Rows>(
         lose_driver_lease(context, run, "the function is replayed")?;
         return Ok(AdvanceOutcome::Superseded);
     }
-    if must_replay || is_interrupted(run, advance) {
+    if must_replay || is_interrupted(context, run, advance) {
         return interrupt(context, run);
     }
     if has_unseen_deliveries && advance.operations.last().is_some_and(Operation::is_ending) {
@@ -305,12 +305,12 @@ fn decide_outcome<R: Rows>(
 
 /// Whether the run accepts no operations of this driver. An interrupted drive stays interrupted, even if the
 /// run was resumed since. Some of its operations were refused, so the next driver has to replay the journal.
-fn is_interrupted(run: &Run, advance: &Advance) -> bool {
+fn is_interrupted<R: Rows>(context: &ApplyContext<'_, R>, run: &Run, advance: &Advance) -> bool {
     let last = run.driver.last_advance.as_ref();
     let was_interrupted = last.is_some_and(|last| {
         last.fence == advance.fence && last.reply.outcome == AdvanceOutcome::Interrupted
     });
-    was_interrupted || !run.is_live()
+    was_interrupted || !run.is_live() || pause_workflow::interrupts(context, run, advance)
 }
 
 fn record_results<R: Rows>(

@@ -3,6 +3,7 @@
 pub mod deploy;
 pub mod diverged_runs;
 pub mod move_run;
+pub mod pause_workflow;
 pub mod ramp_version;
 pub mod retire_version;
 pub mod upgrade_at_fold;

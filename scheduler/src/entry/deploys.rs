@@ -1,4 +1,4 @@
-//! Commands that deploy, ramp and retire versions, and move or restart their runs.
+//! Commands that deploy, ramp and retire versions, pause workflows, and move or restart their runs.
 
 use std::fmt;
 
@@ -20,6 +20,14 @@ pub struct RampVersion {
     pub version: Version,
     /// The share of the new runs, from 1 to 99.
     pub percent: u32,
+    pub request: Option<RequestId>,
+}
+
+/// Pauses a workflow, or resumes it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PauseWorkflow {
+    pub workflow: Name,
+    pub is_paused: bool,
     pub request: Option<RequestId>,
 }
 

@@ -1,15 +1,39 @@
-//! Says why the system has paused a run, and names the steps and undos that wait for a person.
+//! Says why a run or its workflow is paused, and names the steps and undos that wait for a person.
 
 use std::borrow::Cow;
 
 use super::{number_if, repeated, with_reason};
 use crate::{
     ids::{Name, OperationNo},
+    rows::{Fault, ReadRows, TypedRows},
+    shell,
+    time::{Timestamp, format_span},
     values::{
         run::{Mode, Run},
         step::Attempts,
     },
 };
+
+/// `None` unless the run would get a worker if its workflow were not paused.
+pub(super) fn of_workflow<R: ReadRows + ?Sized>(
+    rows: &R,
+    run: &Run,
+    now: Timestamp,
+) -> Result<Option<String>, Fault> {
+    let needs_worker = run.ready_work().iter().any(|(_, work)| !work.class.is_undo)
+        || run.steps_at_limits().next().is_some();
+    if !needs_worker || run.driver.lease.is_some() {
+        return Ok(None);
+    }
+    let name = &run.workflow;
+    let paused_since = rows.workflow(name)?.and_then(|row| row.paused_since);
+    Ok(paused_since.map(|since| {
+        let (span, operand) = (format_span(now.since(since)), shell::operand(name.as_str()));
+        format!(
+            "workflow {name} has been paused for {span}; `holdfast workflow resume {operand}` lets its runs continue"
+        )
+    }))
+}
 
 /// A step or an undo that continues only if a person decides about it.
 struct Stuck<'r> {

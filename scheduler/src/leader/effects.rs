@@ -75,6 +75,7 @@ impl LeaderCore {
             | Effect::MissedCancel(_)
             | Effect::Due(_)
             | Effect::LimitWaits { .. }
+            | Effect::WorkflowPaused { .. }
             | Effect::ScheduleDue { .. } => self.view.apply_effect(effect, mono),
         }
     }

@@ -47,6 +47,7 @@ pub struct LeaderView {
     deadlines: BTreeSet<Timestamp>,
     pub(super) limits: LimitWatch,
     pub(super) schedules: ScheduleWatch,
+    pub(super) paused_workflows: BTreeSet<Name>,
     pub(super) transient: Transient,
 }
 
@@ -116,8 +117,16 @@ impl LeaderView {
         view.ready = indexes.ready.work().clone();
         view.deadlines = indexes.deadlines.times().collect();
         view.limits = LimitWatch::new(indexes.limit_queues.keys().cloned());
-        view.schedules = ScheduleWatch::new(schedules);
-        view
+        view.paused_workflows
+            .clone_from(indexes.registry.paused_workflows());
+        view.with_schedules(schedules)
+    }
+
+    /// Replaces the times of all schedules.
+    #[must_use]
+    pub fn with_schedules(mut self, schedules: Vec<(Name, Timestamp)>) -> Self {
+        self.schedules = ScheduleWatch::new(schedules);
+        self
     }
 
     /// The amount of work that waits for a worker.
@@ -196,6 +205,10 @@ impl LeaderView {
             Effect::Due(due) => self.add_deadline(due),
             Effect::LimitWaits { limit, at } => self.limits.check_at(limit, at),
             Effect::ScheduleDue { schedule, at } => self.schedules.set(schedule, at),
+            Effect::WorkflowPaused {
+                workflow,
+                is_paused,
+            } => self.set_paused(workflow, is_paused),
             Effect::SessionAttached {
                 session,
                 queue,
@@ -223,6 +236,18 @@ impl LeaderView {
             | Effect::Published(_)
             | Effect::RunChanged { .. } => {}
         }
+    }
+
+    fn set_paused(&mut self, workflow: Name, is_paused: bool) {
+        if is_paused {
+            self.paused_workflows.insert(workflow);
+            return;
+        }
+        self.paused_workflows.remove(&workflow);
+        let transient = &mut self.transient;
+        transient
+            .changed_queues
+            .extend(transient.waiting.needs().cloned());
     }
 
     fn end_lease(&mut self, work: &Work, session: SessionId, fence: Fence) {

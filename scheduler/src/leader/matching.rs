@@ -244,6 +244,7 @@ impl LeaderView {
     fn may_take(&self, session: SessionId, class: &WorkClass, sessions: &Sessions) -> bool {
         let kind = credit_kind(&class.needs);
         sessions.free_credit(session, kind) > 0
+            && !class.is_held_by(&self.paused_workflows)
             && sessions.permits(session, kind, &class.workflow)
             && (!class.exclusive || self.is_idle(session))
             && !class.refused_by.contains(&session)

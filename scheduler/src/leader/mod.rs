@@ -308,6 +308,7 @@ impl LeaderCore {
                 }
             }
             Proposal::RunSchedule(schedule) => {
+                self.view.schedules.finish();
                 if has_failed {
                     self.view.schedules.retry(schedule);
                 }

@@ -4,11 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{ids::Name, time::Timestamp};
 
+/// Very many schedules may be due at midnight. They leave room for the other commands of the leader.
+const RUNNING_MAX: usize = 128;
+
 #[derive(Debug, Default)]
 pub(super) struct ScheduleWatch {
     by_name: BTreeMap<Name, Timestamp>,
     /// The same times, the earliest first, except those for which a command is in progress.
     by_time: BTreeSet<(Timestamp, Name)>,
+    /// The number of commands in progress.
+    running: usize,
 }
 
 impl PartialEq for ScheduleWatch {
@@ -50,7 +55,8 @@ impl ScheduleWatch {
     }
 
     pub(super) fn next_due(&self) -> Option<Timestamp> {
-        self.by_time.first().map(|(at, _)| *at)
+        let (at, _) = self.by_time.first()?;
+        (self.running < RUNNING_MAX).then_some(*at)
     }
 
     /// Returns the schedules that have to run now. Each is returned once for each `set`.
@@ -58,8 +64,14 @@ impl ScheduleWatch {
         let mut due = Vec::new();
         while self.next_due().is_some_and(|at| at <= now) {
             due.extend(self.by_time.pop_first().map(|(_, schedule)| schedule));
+            self.running += 1;
         }
         due
+    }
+
+    /// The command for a schedule that `take_due` has returned has ended.
+    pub(super) fn finish(&mut self) {
+        self.running = self.running.saturating_sub(1);
     }
 
     /// The command for this schedule may have had no effect, and has to be repeated.
@@ -71,6 +83,7 @@ impl ScheduleWatch {
 
     /// Commands of an earlier epoch may have had no effect.
     pub(super) fn retry_all(&mut self) {
+        self.running = 0;
         let times = self.by_name.iter();
         self.by_time = times
             .map(|(schedule, at)| (*at, schedule.clone()))

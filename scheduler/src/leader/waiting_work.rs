@@ -40,6 +40,7 @@ struct QueueKey {
     exclusive: bool,
     refused_by: Vec<SessionId>,
     is_undo: bool,
+    has_place: bool,
     awaited_session: Option<SessionId>,
 }
 
@@ -50,6 +51,7 @@ impl QueueKey {
             exclusive: class.exclusive,
             refused_by: class.refused_by.clone(),
             is_undo: class.is_undo,
+            has_place: class.has_place,
             awaited_session: class.awaited_session(),
         }
     }

@@ -6,6 +6,7 @@ use crate::{
     effect::Needs,
     entry::Work,
     ids::{LimitName, Name, SessionId, Tenant, Ticket},
+    memory_indexes::Registry,
     time::Timestamp,
     values::{run::Session, run_order::Lane},
 };
@@ -54,19 +55,25 @@ pub struct WorkerPool {
 }
 
 impl WorkerPool {
-    pub fn has_worker(&self, sessions: &[Arc<Session>]) -> bool {
-        sessions.iter().any(|session| session.can_take(&self.needs))
+    /// The steps of a paused workflow count as having none, so that they keep no places from others.
+    pub fn has_worker(&self, registry: &Registry) -> bool {
+        !self.is_paused(registry) && registry.serving(&self.needs).next().is_some()
     }
 
-    pub fn has_capacities(&self, sessions: &[Arc<Session>]) -> bool {
-        let mut with_capacity = sessions.iter().filter(|session| session.capacity.is_some());
-        with_capacity.any(|session| self.contains(session))
+    pub fn is_paused(&self, registry: &Registry) -> bool {
+        self.lane == Lane::Steps && registry.is_paused(&self.workflow)
     }
 
-    pub fn contains(&self, session: &Session) -> bool {
-        match self.driver {
-            Some(driver) => driver == session.id,
-            None => session.can_take(&self.needs),
-        }
+    pub fn has_capacities(&self, registry: &Registry) -> bool {
+        registry.has_capacities()
+            && self
+                .members(registry)
+                .any(|session| session.capacity.is_some())
+    }
+
+    pub fn members<'a>(&'a self, registry: &'a Registry) -> impl Iterator<Item = &'a Session> {
+        let driver = self.driver.and_then(|driver| registry.session(driver));
+        let others = self.driver.is_none().then(|| registry.serving(&self.needs));
+        driver.into_iter().chain(others.into_iter().flatten())
     }
 }

@@ -1,6 +1,6 @@
 //! `ReadyWork`: what decides which worker gets a waiting run, step or undo, and when its turn is.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use crate::{
     effect::Needs,
@@ -31,6 +31,8 @@ pub struct WorkClass {
     pub exclusive: bool,
     /// These workers do not get the run, because their code cannot replay its journal.
     pub refused_by: Vec<SessionId>,
+    /// Whether the step, or a local one of the run, keeps a place at a limit.
+    pub has_place: bool,
 }
 
 /// How far a run has come. The work of one tenant and one priority gets workers in this order, so that a backlog finishes
@@ -58,7 +60,17 @@ impl WorkClass {
             has_queued_steps: false,
             exclusive: false,
             refused_by: Vec::new(),
+            has_place: false,
         }
+    }
+
+    /// Whether the leader proposes no lease, because the workflow is one of these. Work that has a place at a limit is
+    /// proposed all the same, and `apply` then frees the place instead.
+    pub fn is_held_by(&self, paused_workflows: &BTreeSet<Name>) -> bool {
+        paused_workflows.contains(&self.workflow)
+            && !self.is_undo
+            && !self.has_place
+            && !matches!(self.needs, Needs::Session(_))
     }
 
     /// The session that is worth waiting for, as long as other workers have something else to do. Each of them would replay

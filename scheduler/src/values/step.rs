@@ -431,6 +431,11 @@ impl Step {
         self.called.is_some() && self.scheduled_since().is_some()
     }
 
+    /// Whether it is admitted or called by its limits, and waits for a worker.
+    pub fn has_unused_place(&self) -> bool {
+        (self.admitted || self.called.is_some()) && self.scheduled_since().is_some()
+    }
+
     pub fn begin_call(&mut self, now: Timestamp) {
         self.called = self.arrival();
         self.attempts.state = AttemptState::Scheduled { since: now };

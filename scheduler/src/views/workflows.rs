@@ -29,6 +29,7 @@ pub struct WorkflowView {
     pub current: Version,
     pub ramp: Option<Ramp>,
     pub failures: Option<Failures>,
+    pub paused_since: Option<Timestamp>,
     pub losses: Arc<LossCounts>,
     /// All versions, and whether a session can drive each. The current one counts the runs that have no version yet.
     pub versions: Vec<(VersionRow, bool)>,
@@ -62,6 +63,7 @@ pub fn workflows<R: ReadRows + ?Sized>(rows: &R) -> Result<Vec<WorkflowView>, Fa
             current: row.current,
             ramp: row.ramp,
             failures: row.failures,
+            paused_since: row.paused_since,
             losses: Arc::default(),
             versions: Vec::new(),
         });

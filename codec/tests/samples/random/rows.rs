@@ -306,6 +306,7 @@ impl Choices {
                     last: choices.time(),
                 }),
                 rolled_back_from: self.maybe(Self::n32).map(Version),
+                paused_since: self.maybe(Self::time),
             }),
             Key::Version(..) => Row::Version(Arc::new(VersionRow {
                 name: self.name(),

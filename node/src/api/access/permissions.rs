@@ -213,6 +213,8 @@ const TABLE: &[(Needs, &[&str])] = &[
             "POST /api/v1/schedules/{name}/resume",
             "POST /api/v1/schedules/{name}/trigger",
             "POST /api/v1/schedules/{name}/update",
+            "POST /api/v1/workflows/{name}/pause",
+            "POST /api/v1/workflows/{name}/resume",
             "PUT /api/v1/runs/{id}/state",
             "holdfast.v1.Entities/DiscardDeadLetters",
             "holdfast.v1.Entities/RefuseRequest",
@@ -233,6 +235,7 @@ const TABLE: &[(Needs, &[&str])] = &[
             "holdfast.v1.Schedules/Resume",
             "holdfast.v1.Schedules/Trigger",
             "holdfast.v1.Schedules/Update",
+            "holdfast.v1.Workflows/SetPaused",
         ],
     ),
     (

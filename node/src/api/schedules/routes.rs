@@ -4,7 +4,7 @@ use std::{sync::Arc, time::UNIX_EPOCH};
 
 use axum::extract::State;
 use serde::{Deserialize, Deserializer, Serialize};
-use utoipa::ToSchema;
+use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::{router::OpenApiRouter, routes};
 
 use holdfast_proto::{
@@ -48,23 +48,53 @@ fn response(reply: tonic::Response<v1::ScheduleReply>) -> ApiResult<Schedule> {
     Ok(JsonResponse::new(reply.position, schedule.into()))
 }
 
-/// All schedules.
+/// Schedules in the order of their names.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Schedules {
     schedules: Vec<Schedule>,
+    /// Send it in the next request. `null` on the last page.
+    next_page_token: Option<String>,
+}
+
+#[derive(Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct ListParams {
+    /// Only schedules whose names begin with this text.
+    prefix: Option<String>,
+    /// Only schedules that should have started a run.
+    #[serde(default)]
+    overdue: bool,
+    /// Maximum number of schedules, at most 1,000. Without it, the response has all of them.
+    page_size: Option<u32>,
+    /// `next_page_token` of the previous response.
+    page_token: Option<String>,
+    /// Return the data of this node, even if it may be out of date.
+    #[serde(default)]
+    stale: bool,
+    /// Return data at least as recent as this position, which is the `x-holdfast-position` header of an earlier response.
+    at_least: Option<String>,
 }
 
 /// List schedules.
-#[utoipa::path(get, operation_id = "list_schedules", path = "/schedules", tag = "schedules", params(ReadParams), responses((status = 200, body = Schedules)))]
+#[utoipa::path(get, operation_id = "list_schedules", path = "/schedules", tag = "schedules", params(ListParams), responses((status = 200, body = Schedules)))]
 async fn list(
     State(http): State<Arc<Http>>,
-    Params(params): Params<ReadParams>,
+    Params(params): Params<ListParams>,
 ) -> ApiResult<Schedules> {
-    let message = v1::ListSchedulesRequest {};
+    let message = v1::ListSchedulesRequest {
+        page_size: params.page_size.unwrap_or_default(),
+        page_token: params.page_token.unwrap_or_default(),
+        prefix: params.prefix.unwrap_or_default(),
+        overdue: params.overdue,
+    };
     let request = http.read_request(message, params.stale, params.at_least.as_deref());
     let reply = http.schedules.list(request.await?).await?.into_inner();
-    let schedules = reply.schedules.into_iter().map(Schedule::from).collect();
-    Ok(JsonResponse::new(reply.position, Schedules { schedules }))
+    let body = Schedules {
+        schedules: reply.schedules.into_iter().map(Schedule::from).collect(),
+        next_page_token: format::optional_text(reply.next_page_token),
+    };
+    Ok(JsonResponse::new(reply.position, body))
 }
 
 /// Show a schedule with its next ten times.

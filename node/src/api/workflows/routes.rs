@@ -1,6 +1,7 @@
 //! The routes for workflows and their versions, for counters of open runs, and for recent errors.
 
 mod deploys;
+mod pauses;
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -29,6 +30,7 @@ use crate::api::{
 pub fn routes() -> OpenApiRouter<Arc<Http>> {
     OpenApiRouter::new()
         .merge(deploys::routes())
+        .merge(pauses::routes())
         .routes(routes!(list))
         .routes(routes!(get, set_current))
         .routes(routes!(overview))

@@ -16,6 +16,9 @@ use crate::{
     time::schedule_times::Overdue,
 };
 
+/// Only the schedules that have been overdue for the longest time get a series.
+const OVERDUE_SERIES_MAX: usize = 1_000;
+
 /// The values by label. Of names that share a label, the worst one counts, and their losses add up.
 #[derive(Default)]
 struct Values {
@@ -61,12 +64,16 @@ pub(super) async fn update(partition: &Partition, labels: &NamedGauges) {
 #[expect(clippy::cast_precision_loss, reason = "a gauge")]
 fn read<R: ReadRows + ?Sized>(rows: &R, now: Timestamp) -> Result<Values, Fault> {
     let mut values = Values::default();
-    for schedule in schedules::all(rows)? {
-        if let Some(overdue) = Overdue::find(rows, &schedule, now)? {
-            let label = schedule.name().to_string();
-            let worst = values.overdue_secs.entry(label).or_default();
-            *worst = worst.max(now.since(overdue.since).0 as f64 / 1000.0);
-        }
+    let mut overdue = Vec::new();
+    schedules::visit(rows, "", |schedule| {
+        let found = Overdue::find(rows, &schedule, now)?;
+        overdue.extend(found.map(|found| (found.since, schedule.name())));
+        Ok(true)
+    })?;
+    overdue.sort_unstable();
+    for (since, name) in overdue.into_iter().take(OVERDUE_SERIES_MAX) {
+        let seconds = now.since(since).0 as f64 / 1000.0;
+        values.overdue_secs.insert(name.to_string(), seconds);
     }
     for workflow in views::workflows(rows)? {
         let losses = &workflow.losses;

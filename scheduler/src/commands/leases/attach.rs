@@ -119,10 +119,12 @@ fn register_limits<R: Rows>(
         }
         return Ok(Vec::new());
     }
-    if let Some(earlier) = earlier.filter(|earlier| earlier.limits != session.limits) {
-        declarations::follow(context, earlier)?;
+    // After a failover, all workers attach again with the same limits.
+    if earlier.is_none_or(|earlier| earlier.limits != session.limits) {
+        for changed in earlier.into_iter().chain([session]) {
+            declarations::follow(context, changed)?;
+        }
     }
-    declarations::follow(context, session)?;
     declarations::warnings(context, session)
 }
 
@@ -248,6 +250,7 @@ fn register_workflows<R: Rows>(
                     ramp: None,
                     failures: None,
                     rolled_back_from: None,
+                    paused_since: None,
                 };
                 context.put(Key::Workflow(name.clone()), Row::Workflow(row));
             }

@@ -13,6 +13,7 @@ use crate::{
     apply_context::ApplyContext,
     bounds,
     commands::{
+        deploys::pause_workflow,
         entities,
         leases::{
             lost_lease::lose_driver_lease,
@@ -44,6 +45,13 @@ pub fn apply<R: Rows>(
     let Some(session) = context.session(command.session)? else {
         return Ok(Reply::NothingToDo);
     };
+    if pause_workflow::holds_back(context, &row, &command.work) {
+        if row.steps().any(|(_, step)| step.has_unused_place()) {
+            pause_workflow::free_places(context, Arc::make_mut(&mut row))?;
+            context.store_run(row);
+        }
+        return Ok(Reply::NothingToDo);
+    }
     let has_changed = choose_version(context, &mut row)?;
     let ready_work = row.ready_work();
     let ready = ready_work.iter().find(|(work, _)| *work == command.work);

@@ -71,20 +71,16 @@ pub fn has_capacity<R: Rows>(
     Ok(session.is_some_and(|session| session.capacity.is_some()))
 }
 
-pub fn has_capacities(sessions: &[Arc<Session>]) -> bool {
-    sessions.iter().any(|session| session.capacity.is_some())
-}
-
 /// The free places of a pool. A worker without a capacity has any number of them.
-pub fn in_pool(indexes: &MemoryIndexes, sessions: &[Arc<Session>], pool: &WorkerPool) -> u32 {
-    let free = |session: &Arc<Session>| {
+pub fn in_pool(indexes: &MemoryIndexes, pool: &WorkerPool) -> u32 {
+    let free = |session: &Session| {
         let places = places_of(indexes, session.id);
         let used = places.attempts + places.idle_drivers;
         session
             .capacity
             .map_or(u32::MAX, |capacity| capacity.free(used))
     };
-    let members = sessions.iter().filter(|session| pool.contains(session));
+    let members = pool.members(&indexes.registry);
     members.map(free).fold(0, u32::saturating_add)
 }
 
@@ -176,7 +172,7 @@ fn contenders(indexes: &MemoryIndexes, session: &Session, run: &Run, max: u32) -
     for (_, classes) in queues.filter(|(needs, _)| session.can_take(needs)) {
         let classes = classes.iter().rev();
         for (class, count) in classes.take_while(|(class, _)| is_urgent_enough(class)) {
-            if may_come_first(class) {
+            if may_come_first(class) && !class.is_held_by(indexes.registry.paused_workflows()) {
                 found += count;
             }
             if found >= max {

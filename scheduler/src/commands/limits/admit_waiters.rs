@@ -9,7 +9,6 @@ use crate::{
     apply_context::ApplyContext,
     bounds,
     commands::{
-        leases::room::has_capacities,
         limits::{
             limit_calls::{call_step, needs_call},
             limit_queue::{QueueOrder, admit_step},
@@ -26,8 +25,6 @@ use crate::{
     reply::Reply,
     rows::{Fault, Rows, TypedRows},
     time::{Millis, Timestamp},
-    values::run::Session,
-    views,
 };
 
 /// Waiters without a worker keep their place in the queue, and later ones are admitted before them.
@@ -35,8 +32,7 @@ pub fn apply<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     command: &AdmitWaiters,
 ) -> Result<Reply, Fault> {
-    let sessions = views::sessions(context)?;
-    let has_capacities = has_capacities(&sessions);
+    let has_capacities = context.indexes().registry.has_capacities();
     let queue = context.indexes().limit_queues.get(&command.limit);
     let needs_search = has_capacities || queue.is_some_and(LimitQueue::has_undos);
     let (waiters, mut has_more) = if needs_search && command.waiters.is_empty() {
@@ -57,8 +53,8 @@ pub fn apply<R: Rows>(
             break;
         }
         let reply = context.with_run_savepoint(work.run(), |context| match work {
-            Work::Step(run, operation) => admit(context, run, *operation, &sessions),
-            Work::Undo(run, operation) => admit_undo(context, run, *operation, &sessions),
+            Work::Step(run, operation) => admit(context, run, *operation),
+            Work::Undo(run, operation) => admit_undo(context, run, *operation),
             Work::Run(_) => Ok(Reply::NothingToDo),
         })?;
         count += u32::from(reply == Reply::Done);
@@ -118,7 +114,6 @@ fn admit<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     id: &RunId,
     operation: OperationNo,
-    sessions: &[Arc<Session>],
 ) -> Result<Reply, Fault> {
     let Some(run) = context.run(id)?.filter(|run| run.is_live()) else {
         return Ok(Reply::NothingToDo);
@@ -126,10 +121,11 @@ fn admit<R: Rows>(
     let Some(step) = run.step(operation) else {
         return Ok(Reply::NothingToDo);
     };
-    if step.is_called() || !run.worker_pool(step).has_worker(sessions) {
+    let registry = &context.indexes().registry;
+    if step.is_called() || !run.worker_pool(step).has_worker(registry) {
         return Ok(Reply::NothingToDo);
     }
-    let pass = if needs_call(&run, step, sessions) {
+    let pass = if needs_call(&run, step, registry) {
         call_step
     } else {
         admit_step
@@ -146,12 +142,11 @@ fn admit_undo<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     id: &RunId,
     operation: OperationNo,
-    sessions: &[Arc<Session>],
 ) -> Result<Reply, Fault> {
     let Some(mut run) = context.run(id)?.map(Arc::unwrap_or_clone) else {
         return Ok(Reply::NothingToDo);
     };
-    if !limited_undos::pass(context, &mut run, operation, sessions)? {
+    if !limited_undos::pass(context, &mut run, operation)? {
         return Ok(Reply::NothingToDo);
     }
     context.store_run(run);

@@ -4,18 +4,16 @@
 //! limits, and has neither a place nor a token. For each pool of workers, only as many steps are called as the limits
 //! would admit now. If a limit is closed by the time that there is room, the call ends, and the step waits where it was.
 
-use std::{ops::Bound, sync::Arc};
+use std::ops::Bound;
 
 use crate::{
     apply_context::ApplyContext,
     bounds,
     commands::limits::limit_queue::{QueueOrder, admit_step, open_limits},
     ids::{LimitName, OperationNo},
+    memory_indexes::Registry,
     rows::{Fault, Rows},
-    values::{
-        run::{Run, Session},
-        step::Step,
-    },
+    values::{run::Run, step::Step},
 };
 
 /// Other pools may keep a limit closed whenever the pool of a step has room. So that it does not starve, the first step of a
@@ -23,8 +21,8 @@ use crate::{
 pub const MISSED_CALLS_MAX: u32 = 3;
 
 /// Whether a step has to be called instead of being admitted.
-pub fn needs_call(run: &Run, step: &Step, sessions: &[Arc<Session>]) -> bool {
-    step.missed_calls < MISSED_CALLS_MAX && run.worker_pool(step).has_capacities(sessions)
+pub fn needs_call(run: &Run, step: &Step, registry: &Registry) -> bool {
+    step.missed_calls < MISSED_CALLS_MAX && run.worker_pool(step).has_capacities(registry)
 }
 
 /// Calls a step that waits for limits if all of them would admit it. Returns whether it was called.

@@ -252,11 +252,18 @@ pub fn free_unused_places<R: Rows>(
     if !is_held && !run.is_drive_interrupted() {
         return Ok(());
     }
-    let is_unused = |step: &Step| {
-        let is_scheduled = matches!(step.attempts.state, AttemptState::Scheduled { .. });
-        (step.admitted || step.is_called()) && is_scheduled && (is_held || step.is_local())
-    };
-    let unused = run.steps().filter(|(_, step)| is_unused(step));
+    free_places_of(context, run, |step| is_held || step.is_local())
+}
+
+/// Lets the chosen steps wait for their limits again if they have passed them, and have no lease yet.
+pub fn free_places_of<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+    is_chosen: impl Fn(&Step) -> bool,
+) -> Result<(), Fault> {
+    let unused = run
+        .steps()
+        .filter(|(_, step)| step.has_unused_place() && is_chosen(step));
     let unused: Vec<OperationNo> = unused.map(|(operation, _)| operation).collect();
     for operation in unused {
         match run.step_mut(operation).filter(|step| step.is_called()) {

@@ -17,12 +17,11 @@ use crate::{
     rows::{Fault, Rows, TypedRows},
     values::{
         limit::{Limit, ServedTurn},
-        limit_waiter::LimitWaiter,
+        limit_waiter::{LimitWaiter, WorkerPool},
         run::Run,
         run_order::{Lane, QueuePlace},
         step::Step,
     },
-    views,
 };
 
 /// This leaves a turn between the first two steps of a backlog.
@@ -117,7 +116,7 @@ fn choose_turn<R: Rows>(
     let row = context.limit(limit)?;
     let served = row.map_or(0, |row| served_turn(&row, run.order.priority));
     if (run.order.tenant.is_some() || queue.has_tenants())
-        && let Some(head) = find_head(context, run, step, queue)?
+        && let Some(head) = find_head(context, run, step, queue)
     {
         let front = odd_turn_behind(head.turn.max(served));
         let of_tenant = queue.count_of_tenant(&run.order);
@@ -154,20 +153,21 @@ fn find_head<R: Rows>(
     run: &Run,
     step: &Step,
     queue: &LimitQueue,
-) -> Result<Option<QueuePlace>, Fault> {
+) -> Option<QueuePlace> {
     let start = QueuePlace::new(run.order.priority, 0, FIRST_TICKET);
     let first = queue.waiters().range(start..).next();
-    let Some((place, first)) = first.filter(|(place, _)| place.priority == start.priority) else {
-        return Ok(None);
-    };
+    let (place, first) = first.filter(|(place, _)| place.priority == start.priority)?;
     let needs = run.worker_needs(step);
     if first.pool.as_ref().is_some_and(|pool| pool.needs == needs) {
-        return Ok(Some(*place));
+        return Some(*place);
     }
-    let sessions = views::sessions(context)?;
-    let pools = queue.pools();
-    let pools = pools.filter(|pool| pool.needs == needs || pool.has_worker(&sessions));
+    let registry = &context.indexes().registry;
+    let has_worker =
+        |pool: &WorkerPool| !pool.is_paused(registry) && context.has_worker_for(&pool.needs);
+    let pools = queue
+        .pools()
+        .filter(|pool| pool.needs == needs || has_worker(pool));
     let heads = pools.filter_map(|pool| queue.first_in_pool(pool, Bound::Included(start)));
     let head = heads.min().filter(|head| head.priority == start.priority);
-    Ok(head.or(Some(*place)))
+    head.or(Some(*place))
 }

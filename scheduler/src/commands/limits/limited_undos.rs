@@ -17,7 +17,7 @@ use crate::{
     values::{
         limit::Limit,
         limit_waiter::{Arrival, UndoLimits},
-        run::{Run, Session},
+        run::Run,
         step::{AttemptState, Attempts, PendingUndo},
     },
 };
@@ -75,18 +75,18 @@ pub fn pass<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
     operation: OperationNo,
-    sessions: &[Arc<Session>],
 ) -> Result<bool, Fault> {
     let waiting = run.undo_at_limits().map(|(undo, ..)| undo);
     let Some(undo) = waiting.filter(|undo| undo.operation == operation && !undo.is_called()) else {
         return Ok(false);
     };
     let pool = run.pool_of_undo(undo);
-    if !pool.has_worker(sessions) {
+    let registry = &context.indexes().registry;
+    if !pool.has_worker(registry) {
         return Ok(false);
     }
     let missed_calls = undo.limits.as_ref().map_or(0, |limits| limits.missed_calls);
-    if missed_calls >= MISSED_CALLS_MAX || !pool.has_capacities(sessions) {
+    if missed_calls >= MISSED_CALLS_MAX || !pool.has_capacities(registry) {
         return admit(context, run);
     }
     if open_limits(context, undo)?.is_none() {

@@ -68,7 +68,6 @@ pub struct WaiterSearch {
     pub found: AdmissibleWaiters,
     limit: LimitName,
     now: Timestamp,
-    sessions: Vec<Arc<Session>>,
     /// Without capacities nothing is called, and `apply` alone counts the admissions.
     has_capacities: bool,
     /// How many more steps each limit admits, after those that are about to be admitted.
@@ -111,7 +110,6 @@ impl WaiterSearch {
             found: AdmissibleWaiters::default(),
             limit,
             now,
-            sessions: Vec::new(),
             has_capacities: false,
             admissions: BTreeMap::new(),
             pools: BTreeMap::new(),
@@ -125,11 +123,10 @@ impl WaiterSearch {
             {
                 search.next_lane = limit.next_lane();
             }
-            search.sessions = views::sessions(rows)?;
-            search.has_capacities = room::has_capacities(&search.sessions);
+            search.has_capacities = indexes.registry.has_capacities();
             match search.wider_limit(indexes, queue) {
                 Some(wider) => drop(search.found.reopening.insert(wider.clone(), now)),
-                None => search.add_pools(queue),
+                None => search.add_pools(indexes, queue),
             }
             search.check_more(rows, indexes)?;
         }
@@ -204,8 +201,11 @@ impl WaiterSearch {
         limits.find(|limit| indexes.limit_queues.get(*limit).is_some_and(decides))
     }
 
-    fn add_pools(&mut self, queue: &LimitQueue) {
-        for workers in queue.pools().filter(|pool| pool.has_worker(&self.sessions)) {
+    fn add_pools(&mut self, indexes: &MemoryIndexes, queue: &LimitQueue) {
+        for workers in queue
+            .pools()
+            .filter(|pool| pool.has_worker(&indexes.registry))
+        {
             let first = queue.first_in_pool(workers, Bound::Unbounded);
             let pool = SearchedPool {
                 workers: Arc::clone(workers),
@@ -246,7 +246,7 @@ impl WaiterSearch {
         pool: &mut SearchedPool,
     ) {
         let limits = waiter.other_limits.iter().chain([&self.limit]);
-        let free_places = || room::in_pool(indexes, &self.sessions, &pool.workers);
+        let free_places = || room::in_pool(indexes, &pool.workers);
         let room = pool.room.get_or_insert_with(free_places);
         let called_for = self.now.since(waiter.called_at.unwrap_or(self.now));
         if *room == 0 || called_for >= LEASE_EXPECTED_WITHIN {

@@ -13,6 +13,7 @@ use crate::{
     effect::Effect,
     entry::{NewSchedule, ScheduleChange, ScheduleSpec, ScheduleUpdate, ScheduledTime},
     ids::{Digest, Name, RunId},
+    levels,
     reply::{Rejected, Reply},
     rows::{Fault, Key, Rows, TypedRows},
     schedules,
@@ -91,8 +92,13 @@ fn create<R: Rows>(context: &mut ApplyContext<'_, R>, new: &NewSchedule) -> Resu
     if let Some(rejected) = check_runs(context, spec)? {
         return Ok(rejected.into());
     }
-    let count = schedules::all(context)?.len() + 1;
-    if count > bounds::SCHEDULES_MAX {
+    let count = context.indexes().registry.schedule_count() + 1;
+    let count_max = if context.level >= levels::MANY_SCHEDULES {
+        bounds::SCHEDULES_MAX
+    } else {
+        bounds::FEW_SCHEDULES_MAX
+    };
+    if count > count_max {
         return Ok(Rejected::TooLarge {
             what: if spec.is_partitioned {
                 "schedules of one partition"
@@ -101,7 +107,7 @@ fn create<R: Rows>(context: &mut ApplyContext<'_, R>, new: &NewSchedule) -> Resu
             }
             .to_owned(),
             size: count as u64,
-            max: bounds::SCHEDULES_MAX as u64,
+            max: count_max as u64,
             advice: "delete some, or start several runs from the workflow of one".to_owned(),
         }
         .into());

@@ -187,6 +187,9 @@ impl Run {
             preferred_session: self.driver.cached.map(|cached| cached.session),
             exclusive: self.worker_failures.is_exclusive(),
             refused_by: self.worker_failures.refused_by.clone(),
+            has_place: self
+                .steps()
+                .any(|(_, step)| step.is_local() && step.has_unused_place()),
             ..self.class_with(self.driver_needs())
         }
     }
@@ -238,10 +241,13 @@ impl Run {
                 (true, None) => continue, // granted together with the run
                 (false, _) => (self.step_needs(step), self.worker_failures.is_exclusive()),
             };
+            let has_place = !step.is_local() && step.has_unused_place();
+            let is_alike = |class: &WorkClass| class.needs == needs && class.has_place == has_place;
             let class = match work.last() {
-                Some((_, last)) if last.class.needs == needs => Arc::clone(&last.class),
+                Some((_, last)) if is_alike(&last.class) => Arc::clone(&last.class),
                 Some(_) | None => Arc::new(WorkClass {
                     exclusive,
+                    has_place,
                     ..self.class_with(needs)
                 }),
             };

@@ -20,6 +20,8 @@ pub struct Workflow {
     pub failures: Option<Failures>,
     /// The highest version that has had new runs, if a person has gone back to a lower one.
     pub rolled_back_from: Option<Version>,
+    /// Set while its runs get leases only for undos (`PauseWorkflow`).
+    pub paused_since: Option<Timestamp>,
 }
 
 /// The runs of a workflow that have failed or timed out since the last one has completed.
