@@ -36,8 +36,8 @@ const BACKUP: Duration = Duration::from_secs(20);
 const REPLAY: Duration = Duration::from_secs(30);
 /// The time for one attempt of a change of members.
 const MEMBERSHIP: Duration = Duration::from_secs(120);
-/// How long nodes let a new member catch up, if the request does not say it.
-const CATCH_UP: Duration = Duration::from_mins(10);
+/// How long nodes let a new member catch up that makes progress, if the request does not say it.
+const CATCH_UP: Duration = Duration::from_hours(7 * 24);
 
 macro_rules! calls {
     ($($(#[$doc:meta])* $name:ident($service:ident.$call:ident: $request:ty, $within:expr) -> $reply:ty;)*) => {

@@ -91,6 +91,7 @@ fn read_as_requests(bytes: &[u8]) {
         v1::WithdrawRequest => |request| wire::run_requests::withdraw(&request);
         v1::Emit => wire::streams::emit;
         v1::SetRampRequest => wire::ramp;
+        v1::SetPausedRequest => wire::pause_workflow;
         v1::RetireVersionRequest => wire::retire;
         v1::RestartRequest => wire::restart;
         v1::Return => |returned| wire::return_leases(returned, SessionId(1));

@@ -70,6 +70,7 @@ tests:
       - { series: 'holdfast_node_delay_seconds{stage="log", instance="n1"}', values: "0.6x240" }
       - { series: 'holdfast_log_lines_dropped_total{instance="n1"}', values: "0+10x240" }
       - { series: 'holdfast_gate_refused_total{group="2", instance="n1"}', values: "0+10x240" }
+      - { series: 'holdfast_workflows_multiplying{group="2", instance="n1"}', values: "1x240" }
       - { series: 'holdfast_workers_troubled{group="2", instance="n1"}', values: "1x240" }
       - { series: 'holdfast_log_fsync_duration_seconds_bucket{instance="n1", le="0.05"}', values: "0x240" }
       - { series: 'holdfast_log_fsync_duration_seconds_bucket{instance="n1", le="0.1"}', values: "0+10x240" }
@@ -114,6 +115,7 @@ tests:
           - { labels: '{alertname="HoldfastNodeSlow"}', value: 1 }
           - { labels: '{alertname="HoldfastLogLinesDropped"}', value: 1 }
           - { labels: '{alertname="HoldfastOverloaded"}', value: 1 }
+          - { labels: '{alertname="HoldfastWorkflowMultiplies"}', value: 1 }
           - { labels: '{alertname="HoldfastWorkerTrouble"}', value: 1 }
           - { labels: '{alertname="HoldfastDiskFillsUp"}', value: 1 }
           - { labels: '{alertname="HoldfastCertificateExpires"}', value: 2 }

@@ -67,6 +67,7 @@ pub fn check_message(kind: u8, bytes: &[u8]) {
         v1::WithdrawRequest => |request| wire::run_requests::withdraw(&request), ClientCommand::WithdrawRequest;
         v1::Emit => wire::streams::emit, ClientCommand::Emit;
         v1::SetRampRequest => wire::ramp, ClientCommand::RampVersion;
+        v1::SetPausedRequest => wire::pause_workflow, ClientCommand::PauseWorkflow;
         v1::RetireVersionRequest => wire::retire, ClientCommand::RetireVersion;
         v1::RestartRequest => wire::restart, ClientCommand::RestartRun;
     }

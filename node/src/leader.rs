@@ -13,6 +13,7 @@ mod effects;
 mod heartbeats;
 mod leadership;
 mod limit_waiters;
+mod load;
 mod messages;
 mod missed_cancels;
 mod open_run_check;
@@ -137,6 +138,7 @@ pub struct LeaderTask {
     open_run_check: OpenRunCheck,
     /// The last limit that was checked in this round over all of them.
     tidied_limit: Option<LimitName>,
+    load_rounds: u32,
     expired_leases: metrics::Counter,
 }
 
@@ -183,6 +185,7 @@ impl LeaderTask {
             is_disputed: false,
             open_run_check: OpenRunCheck::default(),
             tidied_limit: None,
+            load_rounds: 0,
             expired_leases,
         }
     }

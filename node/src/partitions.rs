@@ -5,7 +5,9 @@
 pub mod contact;
 pub mod gate;
 pub mod groups;
+pub mod growth;
 pub mod input_shapes;
+pub mod pace;
 pub mod watchers;
 
 use std::{
@@ -41,7 +43,10 @@ use crate::{
     leader::{Heartbeat, ToLeader},
     machine::{Engine, SnapshotRows},
     metrics::run_metrics::RunMetrics,
-    partitions::{contact::Contact, gate::Gate, input_shapes::InputShapes, watchers::Watchers},
+    partitions::{
+        contact::Contact, gate::Gate, growth::Growth, input_shapes::InputShapes, pace::Pace,
+        watchers::Watchers,
+    },
     time::group_clock::GroupClock,
     workers::{
         drains::Drains, replays::PendingReplays, streams::Streams,
@@ -101,6 +106,10 @@ pub struct Partition {
     pub lease_term_ms: AtomicU64,
     /// On the leader: bounds the new work in flight.
     pub gate: Gate,
+    /// On the leader: slows the runs that make too much work.
+    pub pace: Pace,
+    /// On the leader: finds the workflows that multiply.
+    pub growth: Growth,
     /// The permits to store large payloads.
     pub uploads: Semaphore,
     pub leader: mpsc::Sender<ToLeader>,

@@ -47,6 +47,7 @@ pub mod folder;
 pub mod forms;
 #[cfg(feature = "values")]
 pub mod json;
+pub mod memory;
 pub mod name_lookup;
 pub mod names;
 pub mod parts;

@@ -7,6 +7,14 @@ from typing import overload
 Duration = timedelta | float
 """A time span: a `timedelta`, or a number of seconds."""
 
+
+class _Default(int):
+    """A default value that differs from the same number in a call."""
+
+
+REPLY_TIMEOUT: Duration = _Default(30)
+"""These seconds begin when the earlier calls of a client leave room for the request."""
+
 EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _SECONDS_MAX = 1e15
 

@@ -10,6 +10,7 @@ pub(crate) mod probes;
 pub(crate) mod verdict;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -64,6 +65,8 @@ pub(crate) struct Fitness {
     pub(crate) measured: watch::Sender<Vec<Delay>>,
     /// The slow nodes. While there are any, receivers are woken at each check.
     pub(crate) slow: watch::Sender<BTreeMap<NodeId, Slowness>>,
+    /// Whether this node gets more work than it can do, and commits all the same.
+    pub(crate) is_overloaded: AtomicBool,
     records: Mutex<BTreeMap<NodeId, Record>>,
 }
 

@@ -50,6 +50,8 @@ pub enum Effect {
         work: Work,
         session: SessionId,
         fence: Fence,
+        /// The step or undo that was attempted. `None` for a drive.
+        step: Option<Name>,
     },
     /// A driver advanced its run. Left out while the driver keeps having local steps in progress.
     DriveAdvanced {
@@ -124,6 +126,7 @@ pub enum Effect {
 pub struct FailedLease {
     /// What needs a worker for the next attempt. For a local step, that is its run.
     pub retry: Work,
+    pub step: Name,
     pub session: SessionId,
     pub fence: Fence,
 }

@@ -125,6 +125,7 @@ pub fn run_for<R: ReadRows + ?Sized>(
         }
     };
     evidence.extend(losses::lost(rows, id, reader, now)?);
+    evidence.extend(sent::backlog(rows, queues, id, now)?);
     evidence.extend(losses::delayed(rows, queues, id, now)?);
     Ok(Explanation { sentence, evidence })
 }

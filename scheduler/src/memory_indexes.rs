@@ -25,9 +25,9 @@ use crate::{
         capacity::Capacity,
         ready_work::ReadyWork,
         request::RequestSource,
-        run::{LiveLease, Run},
+        run::{LeaseTarget, LiveLease, Run},
         run_order::QueuePlace,
-        step::{AttemptState, Attempts},
+        step::{AttemptState, Attempts, Step},
     },
 };
 
@@ -223,7 +223,7 @@ impl MemoryIndexes {
         if let Some(run) = old {
             for (target, lease) in run.leases_by_target() {
                 if !has_lease(new, target, &lease) {
-                    self.remove_lease(target.work_of(&run.id), lease, effects);
+                    self.remove_lease(run, target, lease, effects);
                 }
             }
         }
@@ -236,7 +236,19 @@ impl MemoryIndexes {
         }
     }
 
-    fn remove_lease(&mut self, work: Work, lease: LiveLease, effects: &mut Vec<Effect>) {
+    fn remove_lease(
+        &mut self,
+        run: &Run,
+        target: LeaseTarget,
+        lease: LiveLease,
+        effects: &mut Vec<Effect>,
+    ) {
+        let work = target.work_of(&run.id);
+        let step = match target {
+            LeaseTarget::Run => None,
+            LeaseTarget::Step(operation) => run.step(operation).map(Step::handler_name),
+            LeaseTarget::Undo(operation) => run.undo(operation).map(|undo| &undo.undo),
+        };
         let LiveLease { session, fence, .. } = lease;
         if let Some(held) = self.leases.get_mut(&session) {
             held.remove(&fence);
@@ -251,6 +263,7 @@ impl MemoryIndexes {
             work,
             session,
             fence,
+            step: step.cloned(),
         });
     }
 

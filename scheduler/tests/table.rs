@@ -26,6 +26,9 @@ macro_rules! named {
     };
 }
 
+#[path = "stories/counted_rows.rs"]
+#[allow(dead_code, reason = "the stories use the rest")]
+mod counted_rows;
 #[path = "table/entities.rs"]
 mod entities;
 #[path = "table/events.rs"]

@@ -92,6 +92,10 @@ fn status(session: &WorkerInfo) -> String {
         (true, _) => terminal::marked(Mark::Paused, "draining"),
         (false, true) if session.stalled => terminal::marked(Mark::NeedsAttention, "stalled"),
         (false, true) if session.failing => terminal::marked(Mark::NeedsAttention, "failing"),
+        (false, true) if !session.failing_steps.is_empty() => {
+            let steps = session.failing_steps.join(", ");
+            terminal::marked(Mark::NeedsAttention, &format!("failing at {steps}"))
+        }
         (false, true) => terminal::marked(Mark::Done, "connected"),
         (false, false) => terminal::marked(Mark::NeedsAttention, "unresponsive"),
     }
@@ -141,6 +145,11 @@ fn join_partitions(sessions: Vec<WorkerInfo>) -> Vec<WorkerInfo> {
             let failures = worker.failed_attempts.zip(session.failed_attempts);
             worker.failed_attempts = failures.map(|(left, right)| left + right);
             worker.failing |= session.failing;
+            worker
+                .failing_steps
+                .extend_from_slice(&session.failing_steps);
+            worker.failing_steps.sort();
+            worker.failing_steps.dedup();
             worker.stalled |= session.stalled;
             worker.leaving |= session.leaving;
             worker.last_beat_unix_ms = worker.last_beat_unix_ms.min(session.last_beat_unix_ms);

@@ -24,6 +24,7 @@ mod losses;
 mod metrics;
 mod one_address;
 mod overlaps;
+mod overload;
 mod packages;
 mod partitions;
 mod payloads;

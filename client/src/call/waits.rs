@@ -9,6 +9,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use rand::Rng;
 
 use super::{Caller, connections::Connection};
 use crate::{error::ClientError, time::millis};
@@ -19,6 +20,8 @@ const WAITS_PER_CONNECTION: usize = 64;
 const CUT_AFTER_MIN: Duration = Duration::from_millis(900);
 /// The call may also have ended with its node, so waits become longer again.
 const CUT_COUNTS_FOR: Duration = Duration::from_mins(10);
+/// A wait of this length is one of a series.
+const LONG_WAIT_MS: u64 = 20_000;
 
 #[derive(Default)]
 pub(super) struct Waits {
@@ -76,8 +79,12 @@ impl Caller {
         }
     }
 
-    /// Shortens the wait of an attempt, so that the node answers before a proxy ends the call.
+    /// Shortens the wait of an attempt, so that the node answers before a proxy ends the call. Long waits that have begun
+    /// together get different ends, or they would all be renewed at the same moment.
     pub(crate) fn shorten_wait(&self, wait_ms: &mut u64) {
+        if *wait_ms >= LONG_WAIT_MS && !self.is_in_process() {
+            *wait_ms -= rand::rng().random_range(0..*wait_ms / 4);
+        }
         let last_cut = *self.shared.waits.last_cut.lock();
         if let Some(cut) = last_cut.filter(|cut| cut.at.elapsed() < CUT_COUNTS_FOR) {
             *wait_ms = millis(cut.after / 2).min(*wait_ms);

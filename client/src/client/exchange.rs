@@ -17,11 +17,13 @@ use super::{
     request_error::RequestError,
 };
 use crate::{
-    call::{Caller, TRY_WITHIN},
+    call::{Caller, Place, TRY_WITHIN},
     error::ClientError,
     time::millis,
 };
 
+/// How long a caller waits by default. Without a limit, two runs that ask each other would wait forever.
+pub(super) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long after the end of its time a caller waits for the node to say that there is no reply yet.
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 /// Stands for longer timeouts, whose ends no clock can show.
@@ -55,6 +57,13 @@ impl LastRefusal {
     }
 }
 
+/// A request that no node has confirmed.
+pub(super) struct Unsent {
+    request: v1::SendRequest,
+    /// Its place in the window of the client, if it has waited for one already.
+    place: Option<Place>,
+}
+
 #[derive(Clone)]
 pub(super) struct Exchange {
     pub(super) caller: Caller,
@@ -65,10 +74,30 @@ pub(super) struct Exchange {
 }
 
 impl Exchange {
+    /// Sends a request and waits. The default timeout begins once the request has a place in the window, so that the last
+    /// ones of very many do not expire unsent.
+    pub(super) async fn begin(
+        &self,
+        request: v1::SendRequest,
+        until: Until,
+        timeout: Option<Duration>,
+    ) -> Result<v1::RequestStatus, RequestError> {
+        let mut unsent = Unsent {
+            request,
+            place: None,
+        };
+        if timeout.is_none() {
+            let place = self.caller.take_place(&self.run, until == Until::Settled);
+            unsent.place = Some(place.await.map_err(|error| self.explain(error))?);
+        }
+        self.wait(Some(unsent), until, timeout.unwrap_or(DEFAULT_TIMEOUT))
+            .await
+    }
+
     /// Sends a request if there is one, and waits up to `timeout`. Returns its state then.
     pub(super) fn wait(
         &self,
-        unsent: Option<v1::SendRequest>,
+        unsent: Option<Unsent>,
         until: Until,
         timeout: Duration,
     ) -> Outcome<'_> {
@@ -90,7 +119,7 @@ impl Exchange {
 
     async fn poll(
         &self,
-        mut unsent: Option<v1::SendRequest>,
+        mut unsent: Option<Unsent>,
         until: Until,
         end: Instant,
         refusal: &LastRefusal,
@@ -101,15 +130,19 @@ impl Exchange {
         };
         loop {
             let began = Instant::now();
-            let answer = match &unsent {
-                Some(request) => self.send(request.clone(), wait_end, refusal).await,
+            let answer = match &mut unsent {
+                Some(unsent) => self.send(unsent, wait_end, refusal).await,
                 None => self.get_reply(wait_end, refusal).await,
             };
             match answer {
                 Ok(status) => {
                     let has_sent = unsent.take().is_some();
                     if status.state() == RequestState::NotReceived && !has_sent {
-                        unsent = self.with_start.as_deref().cloned();
+                        let request = self.with_start.as_deref().cloned();
+                        unsent = request.map(|request| Unsent {
+                            request,
+                            place: None,
+                        });
                     }
                     // A test cluster holds one call for the whole time, which passes on its own clock.
                     let is_over = Instant::now() >= wait_end || self.caller.is_in_process();
@@ -140,14 +173,19 @@ impl Exchange {
 
     async fn send(
         &self,
-        request: v1::SendRequest,
+        unsent: &mut Unsent,
         end: Instant,
         refusal: &LastRefusal,
     ) -> Result<v1::RequestStatus, ClientError> {
-        let place = &self
-            .caller
-            .take_place(&self.run, end > Instant::now())
-            .await?;
+        let place = &match unsent.place.take() {
+            Some(place) => place,
+            None => {
+                self.caller
+                    .take_place(&self.run, end > Instant::now())
+                    .await?
+            }
+        };
+        let request = unsent.request.clone();
         let end = if place.may_wait {
             end
         } else {
@@ -233,4 +271,36 @@ fn is_open(status: &v1::RequestStatus) -> bool {
 /// Whether the call may or may not have taken effect.
 fn is_silence(error: &ClientError) -> bool {
     matches!(error, ClientError::Unavailable(_) | ClientError::TimedOut)
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::{FutureExt, future::try_join_all};
+
+    use super::*;
+    use crate::{call::Authorization, codec::Payloads};
+
+    #[tokio::test(start_paused = true)]
+    async fn while_earlier_calls_succeed_only_a_timeout_that_the_program_has_set_runs() {
+        let (key, payloads) = (Authorization::default(), Payloads::default());
+        let caller = Caller::new(&["127.0.0.1:1"], None, key, payloads).unwrap();
+        let places = (0..512).map(|_| caller.take_place("cart", false));
+        let places = try_join_all(places).await.unwrap();
+        let exchange = Exchange {
+            caller,
+            run: "cart".to_owned(),
+            id: "add".to_owned(),
+            with_start: None,
+        };
+        let begin = |timeout| exchange.begin(v1::SendRequest::default(), Until::Settled, timeout);
+        let (mut default, mut set) = (begin(None).boxed(), begin(Some(DEFAULT_TIMEOUT)).boxed());
+        let mut has_expired = false;
+        for _ in 0..6 {
+            assert!((&mut default).now_or_never().is_none());
+            has_expired = has_expired || (&mut set).now_or_never().is_some();
+            tokio::time::advance(Duration::from_secs(10)).await;
+            places[0].attempt(async { Ok(()) }).await.unwrap();
+        }
+        assert!(has_expired);
+    }
 }

@@ -7,7 +7,7 @@ use holdfast_proto::v1::{self, RequestState};
 use serde_json::value::RawValue;
 
 use super::{
-    exchange::{Exchange, Until},
+    exchange::{DEFAULT_TIMEOUT, Exchange, Until},
     payload::{check_text_below, encode_below, refused},
     request_error::RequestError,
     run::Run,
@@ -22,8 +22,6 @@ use crate::{
     names::{Data, Request},
 };
 
-/// How long a caller waits by default. Without a limit, two runs that ask each other would wait forever.
-const TIMEOUT: Duration = Duration::from_secs(30);
 const INPUT: &str = "the input of the request";
 
 impl<R> Run<R> {
@@ -74,7 +72,7 @@ impl<R> Run<R> {
                 ..Default::default()
             }),
             has_random_id: self.request_id.is_none(),
-            timeout: TIMEOUT,
+            timeout: None,
             reply: PhantomData,
         }
     }
@@ -127,7 +125,7 @@ pub struct OutgoingRequest<O> {
     /// The message, or why it cannot be sent.
     request: Result<v1::SendRequest, ClientError>,
     has_random_id: bool,
-    timeout: Duration,
+    timeout: Option<Duration>,
     reply: PhantomData<fn() -> O>,
 }
 
@@ -171,11 +169,12 @@ impl<O> OutgoingRequest<O> {
         self
     }
 
-    /// Sets how long the caller waits. The default is 30 seconds, and `Duration::MAX` means no limit.
+    /// Sets how long the caller waits. `Duration::MAX` means no limit. The default is 30 seconds, which begin when the
+    /// earlier calls of this client leave room for the request.
     ///
     /// After this time the caller gets [`Pending`](RequestError::Pending), and the request stays.
     pub fn timeout(mut self, d: Duration) -> Self {
-        self.timeout = d;
+        self.timeout = Some(d);
         self
     }
 
@@ -197,7 +196,7 @@ impl<O> OutgoingRequest<O> {
     pub async fn send(self) -> Result<SentRequest<O>, RequestError> {
         self.warn_of_random_id_in_step();
         let (exchange, request) = prepare(self.caller, self.request?)?;
-        let stored = exchange.wait(Some(request), Until::Stored, self.timeout);
+        let stored = exchange.begin(request, Until::Stored, self.timeout);
         let stream_position = Some(stored.await?.stream_position);
         Ok(SentRequest {
             exchange,
@@ -213,7 +212,7 @@ impl<O> OutgoingRequest<O> {
     pub async fn status(self) -> Result<v1::RequestStatus, RequestError> {
         self.warn_of_random_id_in_step();
         let (exchange, request) = prepare(self.caller, self.request?)?;
-        let settled = exchange.wait(Some(request), Until::Settled, self.timeout);
+        let settled = exchange.begin(request, Until::Settled, self.timeout);
         settled.await
     }
 
@@ -353,7 +352,7 @@ impl<O: Data> SentRequest<O> {
     /// # Errors
     /// Each outcome other than a reply is a variant of [`RequestError`].
     pub async fn reply(&self) -> Result<O, RequestError> {
-        self.reply_within(TIMEOUT).await
+        self.reply_within(DEFAULT_TIMEOUT).await
     }
 
     /// Waits up to this long for the reply. `Duration::MAX` means no limit.

@@ -49,8 +49,8 @@ pub use replies::{
 };
 pub use requests::{
     advance, answer_wait, attach, attributes, change, complete_step, deploy, limit_name, name,
-    optional_request_id, progress, queue, ramp, report, restart, restart_point, retire, retry,
-    return_leases, run_id, save, set_limit, share, signal, start, token, version,
+    optional_request_id, pause_workflow, progress, queue, ramp, report, restart, restart_point,
+    retire, retry, return_leases, run_id, save, set_limit, share, signal, start, token, version,
 };
 pub use schedules::{overlap_to_wire, schedule, schedule_changes_digest, updated_schedule};
 

@@ -411,6 +411,7 @@ fn later_commands() -> Vec<Command> {
         .chain(super::triggers::commands())
         .chain(super::dead_letters::commands())
         .chain(super::second_tries::commands())
+        .chain([super::deploys::pause_workflow()])
         .collect()
 }
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use holdfast_scheduler::{
     entry::{
-        Advance, ClientCommand, Command, MoveOption, MoveRun, RampVersion, RestartPoint,
-        RestartRun, RetireVersion, StepSelector,
+        Advance, ClientCommand, Command, MoveOption, MoveRun, PauseWorkflow, RampVersion,
+        RestartPoint, RestartRun, RetireVersion, StepSelector,
     },
     ids::{
         AdvanceNo, DeliveryNo, Digest, Generation, OperationNo, Protocol, RequestId, Seq, Version,
@@ -41,6 +41,14 @@ pub fn restart_from_the_beginning() -> Command {
 
 pub fn restart_from_a_failure() -> Command {
     Command::Client(restart(RestartPoint::Failure))
+}
+
+pub fn pause_workflow() -> Command {
+    Command::Client(ClientCommand::PauseWorkflow(PauseWorkflow {
+        workflow: name("order"),
+        is_paused: true,
+        request: Some(request()),
+    }))
 }
 
 /// A move, a ramp and a retirement, with this idempotency key.

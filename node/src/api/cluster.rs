@@ -282,11 +282,12 @@ impl ClusterApi {
         &self,
         request: Request<v1::ClusterStatusRequest>,
     ) -> Result<Response<v1::ClusterStatusReply>, Status> {
-        let status = if request.get_ref().own {
+        let mut status = if request.get_ref().own {
             self.own_status().await?
         } else {
             self.cluster_status().await?
         };
+        cluster_status::hide_other_workflows(&mut status, &super::access::Caller::current());
         Ok(Response::new(status))
     }
 

@@ -13,7 +13,7 @@ use holdfast_proto::v1;
 use holdfast_raft::ProposeError;
 use holdfast_scheduler::{
     entry::{Audited, ClientCommand, Command, StorePart},
-    ids::{Name, RunId},
+    ids::RunId,
     large_payload,
     leader::Input,
     levels,
@@ -25,7 +25,10 @@ use super::{Api, access::Caller, forward::Call, has_level, position, status};
 use crate::{
     leader::{ProposalResult, ToLeader},
     machine::{Proposal, SnapshotRows},
-    partitions::{FIRST_PARTITION, Partition, gate::Source},
+    partitions::{
+        FIRST_PARTITION, Partition,
+        gate::{Source, WorkName},
+    },
 };
 
 /// How often a call stores its payloads before the client has to repeat it.
@@ -183,7 +186,7 @@ async fn propose_through_gate(
     command: ClientCommand,
 ) -> Result<ProposalResult, Status> {
     let name = name_of_new_work(&command).filter(|_| partition.is_led_here());
-    let pass = match name.cloned() {
+    let pass = match name {
         Some(name) => {
             let host = Caller::current().address().map(|address| address.ip());
             let pass = partition.gate.enter(Source { host, name }).await;
@@ -199,17 +202,16 @@ async fn propose_through_gate(
 }
 
 /// `None` for the commands that finish work or end it, and for those of operators.
-fn name_of_new_work(command: &ClientCommand) -> Option<&Name> {
-    match command {
-        ClientCommand::Start(start) => Some(&start.workflow),
-        ClientCommand::Signal(signal) => Some(&signal.name),
-        ClientCommand::SendRequest(send) => Some(
-            send.start
-                .as_ref()
-                .map_or(&send.name, |start| &start.workflow),
-        ),
-        _ => None,
-    }
+fn name_of_new_work(command: &ClientCommand) -> Option<WorkName> {
+    Some(match command {
+        ClientCommand::Start(start) => WorkName::Workflow(start.workflow.clone()),
+        ClientCommand::Signal(signal) => WorkName::Message(signal.name.clone()),
+        ClientCommand::SendRequest(send) => match &send.start {
+            Some(start) => WorkName::Workflow(start.workflow.clone()),
+            None => WorkName::Message(send.name.clone()),
+        },
+        _ => return None,
+    })
 }
 
 /// Proposes a command whose large payloads are in these parts. They are stored only if the state machine misses

@@ -1,35 +1,32 @@
 //! Delivers the requests that workflows have sent, from the partitions that this node leads.
 //!
-//! This task finds the rows that are due, and starts a delivery for each. It keeps nothing that the next leader needs.
+//! This task finds the rows that are due, and starts a delivery for each in its turn. It keeps nothing that the next leader
+//! needs.
 
 mod delivery;
+mod lanes;
 
-use std::{
-    collections::{HashMap, HashSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::future::join_all;
 use holdfast_raft::Freshness;
-use holdfast_scheduler::{
-    ids::RunId, rows::TypedRows, time::Timestamp, values::outgoing::OutgoingKey, views,
-};
+use holdfast_scheduler::{rows::TypedRows, time::Timestamp, values::outgoing::OutgoingKey, views};
 use tokio::{
-    sync::{Semaphore, oneshot, watch},
+    sync::{Semaphore, mpsc, oneshot, watch},
     task::JoinSet,
     time::sleep,
 };
 
-use self::delivery::{Delivery, Turn};
+use self::{
+    delivery::Delivery,
+    lanes::{Lane, Lanes, Queued, Turn},
+};
 use super::Api;
 use crate::{partitions::Partition, stop::stopped};
 
 /// How often the task looks whether this node leads, and whether a request for later is due.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 const ROWS_PER_READ: usize = 1_000;
-/// The requests that try to get into the queue of one run at the same time. If it is full, only these repeat their calls.
-const SENDING_PER_TARGET: usize = 64;
 /// The calls of one partition at the same time, so that a backlog leaves room in the log for clients.
 const CALLS_MAX: usize = 512;
 
@@ -57,42 +54,41 @@ async fn follow_partition(api: &Arc<Api>, partition: Arc<Partition>) {
 }
 
 /// A request that is due.
-#[derive(Clone)]
 struct Due {
     key: OutgoingKey,
-    sender: RunId,
-    target: RunId,
-}
-
-/// The deliveries to one run.
-struct Target {
-    sending: Arc<Semaphore>,
-    keys: HashSet<OutgoingKey>,
-    /// The newest request of each sender. The channel closes once it is stored.
-    newest: HashMap<RunId, (OutgoingKey, oneshot::Receiver<()>)>,
+    lane: Lane,
+    /// Whether it may have to be withdrawn before its turn.
+    can_be_given_up: bool,
 }
 
 struct Relay {
     api: Arc<Api>,
     partition: Arc<Partition>,
     calls: Arc<Semaphore>,
-    /// All rows before this key have a delivery, and no new row can come before it.
+    /// All rows before this key are in their lanes, and no new row can come before it.
     first_unread: OutgoingKey,
+    /// The rows from `first_unread` on that are in their lanes, too.
+    read_ahead: BTreeSet<OutgoingKey>,
     /// When the rows have to be read again, even if no request is sent.
     next_due: Option<Timestamp>,
-    targets: HashMap<RunId, Target>,
-    deliveries: JoinSet<Due>,
+    lanes: Lanes,
+    /// Has each lane at most once.
+    ended_turns: mpsc::UnboundedReceiver<Lane>,
+    deliveries: JoinSet<()>,
 }
 
 impl Relay {
     fn new(api: &Arc<Api>, partition: &Arc<Partition>) -> Self {
+        let (lanes, ended_turns) = Lanes::new();
         Self {
             api: Arc::clone(api),
             partition: Arc::clone(partition),
             calls: Arc::new(Semaphore::new(CALLS_MAX)),
             first_unread: OutgoingKey::default(),
+            read_ahead: BTreeSet::new(),
             next_due: Some(Timestamp(0)),
-            targets: HashMap::new(),
+            lanes,
+            ended_turns,
             deliveries: JoinSet::new(),
         }
     }
@@ -107,15 +103,20 @@ impl Relay {
             {
                 self.start_due().await;
             }
+            while let Ok(lane) = self.ended_turns.try_recv() {
+                self.end_turn(&lane);
+            }
+            if let Some(senders) = self.lanes.take_senders_ahead() {
+                partition.pace.set_senders_ahead(senders);
+            }
             tokio::select! {
                 () = partition.outgoing_sent.notified() => self.next_due = Some(Timestamp(0)),
-                Some(ended) = self.deliveries.join_next() => {
-                    let Ok(due) = ended else { return };
-                    self.forget(&due);
-                }
+                Some(lane) = self.ended_turns.recv() => self.end_turn(&lane),
+                Some(ended) = self.deliveries.join_next() => if ended.is_err() { break },
                 () = sleep(CHECK_INTERVAL) => {}
             }
         }
+        partition.pace.set_senders_ahead(BTreeSet::new());
     }
 
     async fn start_due(&mut self) {
@@ -135,8 +136,9 @@ impl Relay {
                     let (sender, target) = (request.sender.clone(), request.spec.run.clone());
                     due.push(Due {
                         key,
-                        sender,
-                        target,
+                        lane: Lane { sender, target },
+                        can_be_given_up: request.spec.send_after.is_none()
+                            || request.withdraw_at.is_some(),
                     });
                     true
                 })?;
@@ -151,56 +153,50 @@ impl Relay {
             if due.key.due <= clock {
                 self.first_unread = due.key;
             }
-            self.start(due);
+            if self.read_ahead.insert(due.key) {
+                self.queue(due);
+            }
+        }
+        self.read_ahead = self.read_ahead.split_off(&self.first_unread);
+    }
+
+    /// A plain send stays in its row until its turn. Other requests need a task that watches their time.
+    fn queue(&mut self, due: Due) {
+        let queued = if due.can_be_given_up {
+            let (give_turn, turn) = oneshot::channel();
+            let delivery = self.delivery(due.key);
+            self.deliveries.spawn(delivery.run_unless_given_up(turn));
+            Queued::Watched(give_turn)
+        } else {
+            Queued::Send(due.key)
+        };
+        let first = self.lanes.push(due.lane, queued);
+        self.begin(first);
+    }
+
+    fn end_turn(&mut self, lane: &Lane) {
+        let next = self.lanes.next(lane);
+        self.begin(next);
+    }
+
+    fn begin(&mut self, next: Option<(Queued, Turn)>) {
+        match next {
+            Some((Queued::Send(key), turn)) => {
+                let delivery = self.delivery(key);
+                self.deliveries.spawn(delivery.run(turn));
+            }
+            // If it was given up, the turn ends here.
+            Some((Queued::Watched(give_turn), turn)) => drop(give_turn.send(turn)),
+            None => {}
         }
     }
 
-    fn start(&mut self, due: Due) {
-        let target = self
-            .targets
-            .entry(due.target.clone())
-            .or_insert_with(|| Target {
-                sending: Arc::new(Semaphore::new(SENDING_PER_TARGET)),
-                keys: HashSet::new(),
-                newest: HashMap::new(),
-            });
-        if !target.keys.insert(due.key) {
-            return;
-        }
-        let (stored, is_stored) = oneshot::channel();
-        let earlier = target
-            .newest
-            .insert(due.sender.clone(), (due.key, is_stored));
-        let turn = Turn {
-            earlier: earlier.map(|(_, is_stored)| is_stored),
-            sending: Arc::clone(&target.sending),
-            _stored: stored,
-        };
-        let delivery = Delivery {
+    fn delivery(&self, key: OutgoingKey) -> Delivery {
+        Delivery {
             api: Arc::clone(&self.api),
             partition: Arc::clone(&self.partition),
             calls: Arc::clone(&self.calls),
-            key: due.key,
-        };
-        self.deliveries.spawn(async move {
-            delivery.run(turn).await;
-            due
-        });
-    }
-
-    fn forget(&mut self, due: &Due) {
-        let Some(target) = self.targets.get_mut(&due.target) else {
-            return;
-        };
-        target.keys.remove(&due.key);
-        if target.keys.is_empty() {
-            self.targets.remove(&due.target);
-        } else if target
-            .newest
-            .get(&due.sender)
-            .is_some_and(|(key, _)| *key == due.key)
-        {
-            target.newest.remove(&due.sender);
+            key,
         }
     }
 }

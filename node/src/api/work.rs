@@ -7,6 +7,7 @@
 mod children;
 mod forward;
 mod inbox;
+mod made_work;
 mod protocol;
 mod save;
 
@@ -614,6 +615,15 @@ impl StreamReader {
             Err(error) => return refuse(error.code(), error.to_string()),
         };
         let (run, fence, number) = (advance.run.clone(), advance.fence, advance.number.0);
+        if !self.admits_made_work(&advance) {
+            return self.stream.send(Outgoing::Advanced(AdvanceResult {
+                run,
+                fence,
+                number,
+                result: Err(ProposeError::Unknown),
+                failed: Vec::new(),
+            }));
+        }
         let stream = self.stream.clone();
         let partition = Arc::clone(&self.partition);
         let (children, starting) = (children::requested(&advance), children::starting(&advance));

@@ -297,7 +297,7 @@ fn worker_info(
     let trouble = overview
         .trouble
         .get(&session.id)
-        .copied()
+        .cloned()
         .unwrap_or_default();
     let indexes = partition.indexes.read();
     let leases = indexes.leases.get(&session.id);
@@ -331,6 +331,7 @@ fn worker_info(
         runs: Some(holding - attempts),
         failed_attempts: Some(trouble.failed_attempts),
         failing: trouble.is_failing,
+        failing_steps: trouble.failing_steps.iter().map(Name::to_string).collect(),
         stalled: trouble.is_stalled,
     }
 }

@@ -48,6 +48,7 @@ impl LeaderTask {
             self.retry_rebuild().await;
         }
         self.check_lease_terms().await;
+        self.watch_load().await;
         if self.core.epoch().is_none() {
             self.drop_passed_times().await;
             return self.handle_input(Input::Tick).await;
@@ -364,7 +365,9 @@ impl LeaderTask {
 
     fn publish_worker_trouble(&self) {
         let workers = self.core.worker_trouble().into_values();
-        let troubled = workers.map(|worker| u32::from(worker.is_failing || worker.is_stalled));
+        let troubled = workers.map(|worker| {
+            u32::from(worker.is_failing || worker.is_stalled || !worker.failing_steps.is_empty())
+        });
         let count = if self.core.epoch().is_some() {
             troubled.sum()
         } else {

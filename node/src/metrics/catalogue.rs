@@ -437,6 +437,10 @@ pub static SECTIONS: [(&str, &[Metric]); 6] = [
                 "holdfast_gate_refused_total",
                 "by `group`: starts, signals and requests that have found no room, and were refused with HF1005",
             ),
+            gauge(
+                "holdfast_workflows_multiplying",
+                "by `group`: workflows whose open runs [keep multiplying](../operate/overload.md#a-workflow-that-multiplies); alert above 0",
+            ),
             gauge("holdfast_sse_clients", "open event streams of this node"),
             gauge(
                 "holdfast_stream_readers",

@@ -20,14 +20,24 @@ use self::limit::AdaptiveLimit;
 
 const WAIT_MAX: Duration = Duration::from_secs(2);
 const WAITERS_MAX: usize = 4_096;
+/// A call that waits this long is no part of a short burst.
+const LATE_AFTER: Duration = Duration::from_millis(500);
+/// An overload lasts this long after the last call was late, and after the last commit.
+const OVERLOAD_LASTS: Duration = Duration::from_secs(5);
 
 /// Whose work a command is. The name tells programs apart that call through one proxy.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Source {
     /// `None` for what workflows send.
     pub host: Option<IpAddr>,
-    /// That of the workflow that is started, or else of the signal or the request.
-    pub name: Name,
+    pub name: WorkName,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum WorkName {
+    Workflow(Name),
+    /// A signal, or a request that starts no run.
+    Message(Name),
 }
 
 #[derive(Default)]
@@ -55,6 +65,8 @@ struct State {
     waiting: usize,
     refused: u64,
     last_ticket: u64,
+    last_late: Option<(Instant, Source)>,
+    last_commit: Option<Instant>,
     /// Only those that have a command in flight or waiting.
     sources: BTreeMap<Source, Share>,
 }
@@ -85,9 +97,15 @@ impl Gate {
                 ticket,
                 admitted,
             };
+            let since = Instant::now();
             let admission = Box::pin(timeout(WAIT_MAX, &mut waiter.admitted)); // few calls need this large future
-            if !matches!(admission.await, Ok(Ok(()))) {
-                self.0.lock().refused += 1;
+            let is_refused = !matches!(admission.await, Ok(Ok(())));
+            if is_refused || since.elapsed() >= LATE_AFTER {
+                let mut state = self.0.lock();
+                state.last_late = Some((Instant::now(), source.clone()));
+                state.refused += u64::from(is_refused);
+            }
+            if is_refused {
                 return None;
             }
         }
@@ -96,6 +114,14 @@ impl Gate {
             source,
             began: Instant::now(),
         })
+    }
+
+    /// Whose work has had to wait lately. `None` also if nothing is committed, because load is then not the cause.
+    pub fn overload(&self) -> Option<Source> {
+        let state = self.0.lock();
+        let (late_at, source) = state.last_late.as_ref()?;
+        let since = state.last_commit?.min(*late_at);
+        (since.elapsed() < OVERLOAD_LASTS).then(|| source.clone())
     }
 
     pub fn counts(&self) -> GateCounts {
@@ -112,10 +138,9 @@ impl Pass<'_> {
     /// Adapts the limit to the time that the command has taken.
     pub fn committed(self) {
         let mut state = self.gate.0.lock();
-        let in_flight = state.in_flight;
-        state
-            .limit
-            .note_commit(self.began, Instant::now(), in_flight);
+        let (in_flight, now) = (state.in_flight, Instant::now());
+        state.limit.note_commit(self.began, now, in_flight);
+        state.last_commit = Some(now);
     }
 }
 

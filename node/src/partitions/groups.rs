@@ -17,7 +17,7 @@ use tokio::{
     time::sleep,
 };
 
-use holdfast_raft::{Clock, GroupId, Groups, MakeMachine, Meter, Replica, StampSource};
+use holdfast_raft::{Clock, GroupId, Groups, MakeMachine, Replica, StampSource};
 use holdfast_scheduler::memory_indexes::MemoryIndexes;
 
 use crate::{
@@ -26,8 +26,8 @@ use crate::{
     machine::{Engine, tap::Tap},
     metrics::run_metrics::RunMetrics,
     partitions::{
-        Partition, Partitions, UPLOADS_MAX, contact::Contact, gate::Gate,
-        input_shapes::InputShapes, watchers::Watchers,
+        Partition, Partitions, UPLOADS_MAX, contact::Contact, gate::Gate, growth::Growth,
+        input_shapes::InputShapes, pace::Pace, watchers::Watchers,
     },
     stop::stopped,
     time::group_clock::GroupClock,
@@ -127,17 +127,20 @@ pub fn follow_groups(
             tokio::select! {
                 changed = replicas.changed() => if changed.is_err() { break },
                 () = stopped(&mut stop) => break,
-                () = probe_leader_tasks(&partitions, groups.scheduling_meter()) => {}
+                () = probe_leader_tasks(&partitions, &groups) => {}
             }
         }
         while leaders.join_next().await.is_some() {}
     })
 }
 
-/// Measures how long the slowest leader task keeps a heartbeat waiting. Never ends.
-async fn probe_leader_tasks(partitions: &Partitions, meter: &Meter) {
+/// Measures how long the slowest leader task keeps a heartbeat waiting, and says if load is the reason. Never ends.
+async fn probe_leader_tasks(partitions: &Partitions, groups: &Groups<Engine>) {
+    let meter = groups.scheduling_meter();
     loop {
         sleep(PROBE_PAUSE).await;
+        let is_overloaded = |partition: &Arc<Partition>| partition.gate.overload().is_some();
+        groups.set_overloaded(partitions.all().iter().any(is_overloaded));
         let probes = partitions.all().into_iter().map(|partition| async move {
             let (sender, dropped) = oneshot::channel();
             drop(partition.heartbeats.send(Heartbeat::Probe(sender)).await); // The replica may have stopped.
@@ -192,6 +195,8 @@ fn open_partition(
         troubled_workers: AtomicU32::new(0),
         lease_term_ms: AtomicU64::new(term_ms),
         gate: Gate::default(),
+        pace: Pace::default(),
+        growth: Growth::default(),
         uploads: Semaphore::new(UPLOADS_MAX),
         leader,
         heartbeats: heartbeat_sender,

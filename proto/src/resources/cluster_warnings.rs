@@ -3,6 +3,7 @@
 //! `cluster status`, `doctor` and the console show this one list.
 
 pub mod expiries;
+mod load;
 pub mod progress;
 pub mod sites;
 
@@ -62,6 +63,8 @@ pub enum WarningKind {
     BackupOld,
     LeaderOutsideSite,
     WorkerTrouble,
+    Overloaded,
+    WorkflowMultiplies,
 }
 
 /// The warnings about a cluster, the most urgent first.
@@ -80,6 +83,12 @@ pub fn of(status: &v1::ClusterStatusReply) -> Vec<ClusterWarning> {
         (Kind::NodeDown, nodes_down(status)),
         (Kind::ReplicaStopped, stopped_replicas(status)),
         (Kind::ReplicasDisagree, groups(progress::dispute)),
+        (
+            Kind::WorkflowMultiplies,
+            load::multiplying_workflows(status),
+        ),
+        (Kind::Overloaded, groups(load::overload)),
+        (Kind::Overloaded, nodes(load::too_many_lists)),
         (Kind::NodeSlow, nodes(progress::slowness)),
         (Kind::NoLeader, groups(progress::no_leader)),
         (Kind::JoiningNodeSilent, one(silent_new_node)),
@@ -394,11 +403,13 @@ mod tests {
 
     /// The alerts about the cluster and its disks, each with a change of the status that it stands for.
     #[rustfmt::skip]
-    const ALERTS: [(&str, Cause, WarningKind); 22] = [
+    const ALERTS: [(&str, Cause, WarningKind); 24] = [
         ("NodeDown", |s| s.groups[0].replicas[0].up = Some(false), WarningKind::NodeDown),
         ("NoQuorum", |s| s.has_quorum = Some(false), WarningKind::NoQuorum),
         ("NoLeader", |s| s.groups[0].has_quorum = Some(true), WarningKind::NoLeader),
         ("NodeSlow", |s| s.nodes[0].slowness = Some(v1::Slowness::default()), WarningKind::NodeSlow),
+        ("Overloaded", |s| s.groups[0].overload = Some(v1::Overload::default()), WarningKind::Overloaded),
+        ("WorkflowMultiplies", |s| s.groups[0].multiplying_workflows = vec!["x".into()], WarningKind::WorkflowMultiplies),
         ("LogLinesDropped", |s| s.nodes[0].drops_log_lines = true, WarningKind::LogLinesDropped),
         ("LeaderChangesOften", |s| s.groups[0].recent_leader_changes = 4, WarningKind::LeaderChanges),
         ("ClockWrong", |s| s.groups[0].ignored_clock_unix_ms = NOW_MS + DAY_MS, WarningKind::ClusterClock),
@@ -444,6 +455,22 @@ mod tests {
                 "{alert}"
             );
         }
+    }
+
+    #[test]
+    fn an_overload_is_reported_with_the_workflow_and_the_caller() {
+        let mut status = healthy();
+        status.groups[0].overload = Some(v1::Overload {
+            workflow: "import".to_owned(),
+            message: String::new(),
+            caller: "10.0.0.7".to_owned(),
+        });
+        let expected = "more work for import than it can commit from 10.0.0.7;";
+        assert!(
+            of(&status)[0].message.contains(expected),
+            "{:?}",
+            of(&status)
+        );
     }
 
     #[test]

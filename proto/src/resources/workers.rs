@@ -45,6 +45,8 @@ pub struct Worker {
     failed_attempts: Option<String>,
     /// Whether its attempts keep failing, while those of another worker for the same work do not. It gets less work.
     failing: bool,
+    /// Steps at which its attempts keep failing, while those of another worker do not. It is avoided for them.
+    failing_steps: Vec<String>,
     /// Whether its steps cannot run, for example because its event loop is blocked. New work goes to other workers.
     stalled: bool,
     /// Last heartbeat.
@@ -127,6 +129,7 @@ impl From<v1::WorkerInfo> for Worker {
             forwarded_by: worker.forwarded_by.map(|node| node.to_string()),
             failed_attempts: worker.failed_attempts.map(|count| count.to_string()),
             failing: worker.failing,
+            failing_steps: worker.failing_steps,
             stalled: worker.stalled,
             since: format::time(worker.since_unix_ms),
             connected: worker.connected,

@@ -44,7 +44,7 @@ from .._results import (
     ScheduleDescription,
     Status,
 )
-from .._time import Duration, first_time, ms, seconds, zone_of
+from .._time import REPLY_TIMEOUT, Duration, first_time, ms, seconds, zone_of
 from .._values import OWN_CLASS, decode
 from .async_requests import AsyncRequestMethods, AsyncSentRequest
 from .async_streams import AsyncStreamMethods
@@ -939,7 +939,7 @@ class AsyncEntity(AsyncRun[None], Generic[State]):
         request: Handler[State, In | None, T] | Request[In | None, T],
         *,
         id: Id | None = None,
-        timeout: Duration | None = 30,
+        timeout: Duration | None = REPLY_TIMEOUT,
     ) -> T: ...
     @overload
     async def request(
@@ -948,7 +948,7 @@ class AsyncEntity(AsyncRun[None], Generic[State]):
         input: In,
         *,
         id: Id | None = None,
-        timeout: Duration | None = 30,
+        timeout: Duration | None = REPLY_TIMEOUT,
     ) -> T: ...
     async def request(
         self,
@@ -956,7 +956,7 @@ class AsyncEntity(AsyncRun[None], Generic[State]):
         input: Any = None,
         *,
         id: Id | None = None,
-        timeout: Duration | None = 30,
+        timeout: Duration | None = REPLY_TIMEOUT,
     ) -> T:
         """Sends a request to a handler, waits for its reply, and returns it. The first request starts the entity.
 

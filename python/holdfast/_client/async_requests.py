@@ -15,7 +15,7 @@ from .._ids import Id, id_text, random_request_id
 from .._inputs import In, Out, T
 from .._names import Request
 from .._results import RequestStatus
-from .._time import Duration, ms
+from .._time import REPLY_TIMEOUT, Duration, ms
 from .._values import OWN_CLASS, decode
 from .connection import Connection
 
@@ -38,7 +38,7 @@ class AsyncRequestMethods:
         input: In = None,  # type: ignore[assignment]
         *,
         id: Id | None = None,
-        timeout: Duration | None = 30,
+        timeout: Duration | None = REPLY_TIMEOUT,
     ) -> T:
         """Sends a request to the workflow function, waits for its reply, and returns it.
 
@@ -162,7 +162,7 @@ class AsyncSentRequest(Generic[Out]):
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.id} to run {self.run_id}>"
 
-    async def result(self, timeout: Duration | None = 30) -> Out:
+    async def result(self, timeout: Duration | None = REPLY_TIMEOUT) -> Out:
         """Waits for the reply, and returns it.
 
         Args:
@@ -173,7 +173,7 @@ class AsyncSentRequest(Generic[Out]):
             RequestFailed: The request has ended without a reply. The subclass says why.
             ClientError: The kind is `NOT_FOUND` if the run does not know the ID, or does not know it any more.
         """
-        timeout_ms = ms(math.inf if timeout is None else timeout)
+        timeout_ms = None if timeout is REPLY_TIMEOUT else ms(math.inf if timeout is None else timeout)
         if self._fields and (self._position is None or "start" in self._fields["to"]):
             # Only with its start can the request reach the next generation, in which it has another position.
             self._position = None

@@ -45,7 +45,7 @@ from .._results import (
     ScheduleDescription,
     Status,
 )
-from .._time import Duration, first_time, ms, seconds, zone_of
+from .._time import REPLY_TIMEOUT, Duration, first_time, ms, seconds, zone_of
 from .._values import OWN_CLASS, decode
 from .connection import Codec, Connection, Path
 from .requests import RequestMethods, SentRequest
@@ -932,7 +932,7 @@ class Entity(Run[None], Generic[State]):
         request: Handler[State, In | None, T] | Request[In | None, T],
         *,
         id: Id | None = None,
-        timeout: Duration | None = 30,
+        timeout: Duration | None = REPLY_TIMEOUT,
     ) -> T: ...
     @overload
     def request(
@@ -941,7 +941,7 @@ class Entity(Run[None], Generic[State]):
         input: In,
         *,
         id: Id | None = None,
-        timeout: Duration | None = 30,
+        timeout: Duration | None = REPLY_TIMEOUT,
     ) -> T: ...
     def request(
         self,
@@ -949,7 +949,7 @@ class Entity(Run[None], Generic[State]):
         input: Any = None,
         *,
         id: Id | None = None,
-        timeout: Duration | None = 30,
+        timeout: Duration | None = REPLY_TIMEOUT,
     ) -> T:
         """Sends a request to a handler, waits for its reply, and returns it. The first request starts the entity.
 

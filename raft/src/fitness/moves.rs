@@ -68,8 +68,14 @@ impl Moves {
         let Limits { timings, patience } = self.limits;
         match leader.stage {
             Stage::Unspecified | Stage::Log => leader.unfinished >= patience,
-            // Such a leader keeps losing its quorum.
-            Stage::Network => leader.delay >= timings.election_max,
+            // Such a leader keeps losing its quorum. But it still commits, and the next one may have another fault.
+            Stage::Network => {
+                let has_waited =
+                    |series: Series| series.last.elapsed() >= doubled(patience, series.count);
+                leader.unfinished >= patience
+                    || (leader.delay >= timings.election_max
+                        && self.recent_hangs().is_none_or(has_waited))
+            }
             // A new leader has much to do in these stages. If its start stalls each one, the next gets more time.
             Stage::State | Stage::Scheduling | Stage::Api => {
                 let earlier = self.recent_hangs().map_or(0, |series| series.count);
@@ -117,6 +123,25 @@ mod tests {
         }
         assert_eq!(moved_at, [0, 30, 90, 210, 450]);
         assert!(moves.is_due(unfit(Stage::Api, 2)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn moves_away_from_late_networks_back_off_but_a_leader_that_answers_nothing_always_goes()
+    {
+        let (mut moves, mut count) = (moves(), 0);
+        let late = Slowness {
+            delay: Duration::from_millis(700),
+            ..unfit(Stage::Network, 0)
+        };
+        for _ in 0..30 {
+            if moves.is_due(late) {
+                moves.note(late);
+                count += 1;
+            }
+            advance(Duration::from_secs(1)).await;
+        }
+        assert_eq!(count, 5);
+        assert!(moves.is_due(unfit(Stage::Network, 2)));
     }
 
     #[tokio::test(start_paused = true)]

@@ -9,6 +9,8 @@ use crate::types::NodeId;
 
 /// A slow node is unfit if a majority without it is this many times as quick.
 const QUICKER_FACTOR: u64 = 4;
+/// For the log it suffices if one of that majority is, and the others have this factor. A leader waits for its own disk.
+const LOG_QUICKER_FACTOR: u64 = 2;
 const STALLED_AFTER: Duration = Duration::from_secs(10);
 
 /// Why a node is slow.
@@ -57,15 +59,29 @@ impl Reports {
             .about(node, stage)
             .partition(|(_, delay)| delay.is_slow);
         let (_, least) = slow.into_iter().min_by_key(|(_, delay)| delay.delay_ms)?;
-        let is_better = |other: &&NodeId| {
-            let is_working = **other != node && self.0.contains_key(other);
-            let disagrees = quick.iter().any(|(reporter, _)| reporter == *other);
-            let delays = self.about(**other, stage).map(|(_, delay)| delay.delay_ms);
-            let is_quicker = delays.min().unwrap_or(0) <= least.delay_ms / QUICKER_FACTOR;
+        if self.is_explained_by_load(node, stage, least) {
+            return None;
+        }
+        let is_better = |other: NodeId, factor: u64| {
+            let is_working = other != node && self.0.contains_key(&other);
+            let disagrees = quick.iter().any(|(reporter, _)| *reporter == other);
+            let delays = self.about(other, stage).map(|(_, delay)| delay.delay_ms);
+            let is_quicker = delays.min().unwrap_or(0) <= least.delay_ms / factor;
             is_working && !disagrees && is_quicker
         };
-        let has_majority =
-            |set: &BTreeSet<NodeId>| set.iter().filter(is_better).count() > set.len() / 2;
+        let factor_of_all = if stage == Stage::Log {
+            LOG_QUICKER_FACTOR
+        } else {
+            QUICKER_FACTOR
+        };
+        let has_majority = |set: &BTreeSet<NodeId>| {
+            let count = |factor| {
+                set.iter()
+                    .filter(|other| is_better(**other, factor))
+                    .count()
+            };
+            count(factor_of_all) > set.len() / 2 && count(QUICKER_FACTOR) > 0
+        };
         if stage == Stage::Api && !self.is_any_api_reached() {
             return None;
         }
@@ -77,6 +93,14 @@ impl Reports {
             unfinished: Duration::from_millis(least.unfinished_ms),
             is_unfit,
         })
+    }
+
+    /// These stages only need processors, so they would be as slow on any other leader.
+    fn is_explained_by_load(&self, node: NodeId, stage: Stage, delay: &Delay) -> bool {
+        let mut own_report = self.0.get(&node).into_iter().flatten();
+        matches!(stage, Stage::Scheduling | Stage::Api)
+            && Duration::from_millis(delay.unfinished_ms) < STALLED_AFTER
+            && own_report.any(|delay| delay.is_overloaded)
     }
 
     /// If none is, a firewall keeps the nodes from the addresses that are meant for clients.
@@ -123,6 +147,7 @@ mod tests {
             delay_ms,
             unfinished_ms: 0,
             is_slow: delay_ms >= 200,
+            is_overloaded: false,
         }
     }
 
@@ -155,14 +180,26 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_node_is_unfit_only_if_a_majority_without_it_is_four_times_as_quick() {
-        assert_eq!(verdicts(&syncs(&[300, 75, 0])), ["unfit", "fit", "fit"]);
-        assert_eq!(verdicts(&syncs(&[300, 76, 0])), ["slow", "fit", "fit"]);
+    fn a_slow_disk_is_unfit_only_if_a_majority_without_it_is_twice_as_quick_and_one_four_times() {
+        assert_eq!(verdicts(&syncs(&[300, 150, 75])), ["unfit", "fit", "fit"]);
+        assert_eq!(verdicts(&syncs(&[300, 151, 0])), ["slow", "fit", "fit"]);
+        assert_eq!(verdicts(&syncs(&[300, 76, 76])), ["slow", "fit", "fit"]);
+        assert_eq!(verdicts(&syncs(&[2_000, 600, 0])), ["unfit", "slow", "fit"]);
         assert_eq!(verdicts(&syncs(&[600, 600, 600])), ["slow"; 3]);
         assert_eq!(
             verdicts(&syncs(&[9_000, 600, 600])),
             ["unfit", "slow", "slow"]
         );
+    }
+
+    #[test]
+    fn load_excuses_a_slow_api_but_no_slow_disk() {
+        let with_overloaded_first = |mut reports: Reports| {
+            reports.0.get_mut(&NodeId(1)).unwrap()[0].is_overloaded = true;
+            verdicts(&reports)[0]
+        };
+        assert_eq!(with_overloaded_first(probes(|_, to| to == 1)), "fit");
+        assert_eq!(with_overloaded_first(syncs(&[900, 0, 0])), "unfit");
     }
 
     #[test]

@@ -21,8 +21,10 @@ use crate::types::{GroupId, NodeId};
 use super::Groups;
 use super::forming::FormError;
 
-/// How long a new replica may take to catch up before it votes.
-pub const CATCH_UP_MAX: Duration = Duration::from_mins(10);
+/// How long a new replica may take to catch up before it votes, as long as it makes progress.
+pub const CATCH_UP_MAX: Duration = Duration::from_hours(7 * 24);
+/// It is given up once it has come no closer for this long.
+const STANDSTILL_MAX: Duration = Duration::from_mins(10);
 /// A change is given up if the new node does not respond for this long.
 const SILENT_MAX: Duration = Duration::from_secs(30);
 /// A new node that restarts is back within this time. After that, nobody should wait for it without knowing.
@@ -199,6 +201,7 @@ impl<M: Machine> Groups<M> {
                 tokio::select! {
                     caught_up = Self::catch_up(&replica, node.id) => caught_up,
                     silent = self.lose_contact(group, node.id) => Err(silent),
+                    slow = Self::stand_still(&replica, node.id, within) => Err(slow),
                 }
             };
             let timeout = |within: Duration| MemberError::Slow {
@@ -441,6 +444,28 @@ impl<M: Machine> Groups<M> {
                 return Ok(());
             }
         }
+    }
+
+    /// Returns when a node that joins has neither copied more of the state nor reduced its lag for `STANDSTILL_MAX`. A time
+    /// that the caller has chosen holds instead.
+    async fn stand_still(replica: &Replica<M>, node: NodeId, within: Duration) -> MemberError {
+        let (mut copied, mut least_lag, mut since) = (None, u64::MAX, Instant::now());
+        while within != CATCH_UP_MAX || since.elapsed() < STANDSTILL_MAX {
+            tokio::time::sleep(LAG_MAX).await;
+            let copy = replica
+                .state_copies()
+                .into_iter()
+                .find(|copy| copy.node == node);
+            let bytes = copy.map(|copy| copy.progress.bytes);
+            let applied = replica.consensus.pulses.applied_by(node).unwrap_or(0);
+            let lag = replica.applied().borrow().saturating_sub(applied);
+            if bytes > copied || lag < least_lag {
+                since = Instant::now();
+            }
+            (copied, least_lag) = (copied.max(bytes), least_lag.min(lag));
+        }
+        let within = STANDSTILL_MAX;
+        MemberError::Slow { node, within }
     }
 
     /// Returns when a node that joins has not responded for `SILENT_MAX`. Copying the state may take much longer, but the

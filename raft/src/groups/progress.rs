@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -42,6 +43,12 @@ impl<M: Machine> Groups<M> {
     /// The meter of the tasks that act on the effects of the groups.
     pub fn scheduling_meter(&self) -> &Meter {
         &self.scheduling
+    }
+
+    /// Says whether this node gets more work than it can do, and commits all the same. The next leader would get it, too.
+    pub fn set_overloaded(&self, is_overloaded: bool) {
+        let flag = &self.peers.fitness.is_overloaded;
+        flag.store(is_overloaded, Ordering::Relaxed);
     }
 
     /// Probes the APIs of the other nodes, until the future is dropped.
@@ -122,6 +129,7 @@ impl<M: Machine> Groups<M> {
             let delay = delays.entry((node, stage)).or_insert(Delay {
                 node: node.0,
                 stage: stage.into(),
+                is_overloaded: self.peers.fitness.is_overloaded.load(Ordering::Relaxed),
                 ..Delay::default()
             });
             delay.delay_ms = delay.delay_ms.max(millis(reading.delay));

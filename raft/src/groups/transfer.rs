@@ -165,6 +165,7 @@ impl<M: Machine> Replica<M> {
                 !self.can_lead(voter.node),
                 voter.is_far_behind(),
                 voter.space == DiskSpace::Full,
+                peers.fitness.slowness(voter.node).is_some(),
                 voter.record.had_setback_within(FIRST_WAIT),
             ];
             (flaws, voter.missing_entries)

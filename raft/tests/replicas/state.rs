@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crate::support::{
     Command, Register, add, count, entry, entry_of, image_install_steps, last_index, log_id,
-    take_image, times_counted, to_apply, wait_until,
+    take_image, times_counted, to_apply, wait_until, with_timeout,
 };
 use bytes::Bytes;
 use futures::FutureExt;
@@ -519,4 +519,30 @@ async fn deleted_rows_free_their_disk_space_without_further_writes() {
         fixture.group.disk_bytes() <= before / 10
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_long_read_delays_no_entry_and_goes_on_seeing_the_rows_of_its_beginning() {
+    let adding = |index, ids: Range<u64>| StoredEntry {
+        payload: entry_of(&ids.map(add).collect::<Vec<_>>()),
+        ..entry(1, index)
+    };
+    let fixture = Fixture::new();
+    fixture.apply(&[adding(1, 0..400)]).await;
+    fixture.flush_all().await;
+    fixture.apply(&[adding(2, 300..500)]).await;
+    let runtime = tokio::runtime::Handle::current();
+    let (before, after) = tokio::task::block_in_place(|| {
+        fixture.group.look(|rows| {
+            let scan = || rows.scan(b"", b"\xff", usize::MAX).unwrap();
+            let before = scan();
+            runtime.block_on(with_timeout(async {
+                fixture.apply(&[adding(3, 0..600)]).await;
+                fixture.flush_all().await;
+            }));
+            (before, scan())
+        })
+    });
+    assert!(before == after);
+    assert_eq!(fixture.contents().rows.len(), before.len() + 100);
 }

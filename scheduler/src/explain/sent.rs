@@ -1,4 +1,5 @@
-//! Names the run whose reply a run waits for, and finds runs that wait for each other.
+//! Names the run whose reply a run waits for, finds runs that wait for each other, and counts the
+//! requests that wait for their receivers.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -13,6 +14,10 @@ use crate::{
 
 /// The runs that the search for a cycle looks at.
 const SEARCHED_MAX: usize = 64;
+/// The oldest requests of a partition among which a backlog is counted.
+const COUNTED_MAX: usize = 10_000;
+/// Fewer requests than this are only on their way.
+const BACKLOG_MIN: usize = 100;
 
 pub(super) fn explain<R: ReadRows + ?Sized>(
     rows: &R,
@@ -51,6 +56,57 @@ pub(super) fn explain<R: ReadRows + ?Sized>(
         ));
     }
     Ok(parts.join(" · "))
+}
+
+/// Says how many requests from or to a run are due and have no outcome, if they are many.
+pub(super) fn backlog<R: ReadRows + ?Sized>(
+    rows: &R,
+    queues: &dyn Queues,
+    run: &RunId,
+    now: Timestamp,
+) -> Result<Vec<String>, Fault> {
+    let mut backlog = Backlog::default();
+    backlog.add(rows, run, now)?;
+    queues.visit_other_partitions(&mut |rows, _| backlog.add(rows, run, now))?;
+    let at_least = if backlog.is_partial { "at least " } else { "" };
+    let counts = [
+        (backlog.sent, "that it has sent"),
+        (backlog.addressed, "that workflows have sent to it"),
+    ];
+    let lines = counts
+        .into_iter()
+        .filter(|(count, _)| *count >= BACKLOG_MIN)
+        .map(|(count, which)| format!("{at_least}{count} requests {which} are not handled yet"));
+    Ok(lines.collect())
+}
+
+#[derive(Default)]
+struct Backlog {
+    sent: usize,
+    addressed: usize,
+    is_partial: bool,
+}
+
+impl Backlog {
+    fn add<R: ReadRows + ?Sized>(
+        &mut self,
+        rows: &R,
+        run: &RunId,
+        now: Timestamp,
+    ) -> Result<(), Fault> {
+        let mut counted = 0;
+        views::scan_outgoing(rows, OutgoingKey::default(), |key, request| {
+            if key.due > now {
+                return false;
+            }
+            self.sent += usize::from(request.sender == *run);
+            self.addressed += usize::from(request.spec.run == *run);
+            counted += 1;
+            counted < COUNTED_MAX
+        })?;
+        self.is_partial |= counted == COUNTED_MAX;
+        Ok(())
+    }
 }
 
 /// A cycle that this run is a part of, or waits for.

@@ -64,6 +64,8 @@ pub(super) struct Transient {
     /// The queues that got the last of the possible grants. They come last, so that a long one does not delay the others.
     pub(super) cut_off: BTreeSet<Needs>,
     pub(super) has_granted_undo_last: bool,
+    /// Where the search for a worker begins, among more of them than are compared.
+    pub(super) next_session: SessionId,
     /// The sessions that have a capacity.
     pub(super) loads: BTreeMap<SessionId, WorkerLoad>,
     pub(super) health: WorkerHealth,
@@ -189,10 +191,11 @@ impl LeaderView {
                 self.add_lease(work, lease, mono);
             }
             Effect::LeaseEnded {
-                work,
                 session,
                 fence,
-            } => self.end_lease(&work, session, fence),
+                step,
+                ..
+            } => self.end_lease(session, fence, step.as_ref()),
             Effect::AttemptFailed(failed) => self.transient.health.note_failure(failed),
             Effect::Progressed { fence, .. } => self.record_heartbeat(fence, mono),
             Effect::DriveAdvanced {
@@ -250,10 +253,13 @@ impl LeaderView {
             .extend(transient.waiting.needs().cloned());
     }
 
-    fn end_lease(&mut self, work: &Work, session: SessionId, fence: Fence) {
+    fn end_lease(&mut self, session: SessionId, fence: Fence, step: Option<&Name>) {
         self.remove_lease(session, fence);
-        if !matches!(work, Work::Run(_))
-            && self.transient.health.note_end_of_attempt(session, fence)
+        if let Some(step) = step
+            && self
+                .transient
+                .health
+                .note_end_of_attempt(session, fence, step)
         {
             self.match_queues_of(session);
         }

@@ -11,7 +11,8 @@
 //! comes last at first, because a backlog would join it, and could exhaust the memory of the worker again.
 //!
 //! A retry goes to another session than the one at which it has failed, if one has room. A session that keeps failing or
-//! stands still is passed over as long as a sound one serves the same work, even if that one is full.
+//! stands still is passed over as long as a sound one serves the same work, even if that one is full. If it keeps failing
+//! only at one step, it is passed over for that step.
 //!
 //! A session gets only the steps that the API key of its worker permits.
 
@@ -36,6 +37,9 @@ use crate::{
 
 /// How long exclusive work lets other work go first. Under a steady load, it would otherwise never find an idle session.
 const EXCLUSIVE_LAST_MS: u64 = 60_000;
+
+/// Only this many of the workers that can take some work are compared, in turns, so that a large fleet costs no more.
+const COMPARED_SESSIONS_MAX: usize = 16;
 
 /// The first work of a queue, with a session that can take it. The smallest one is next.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -82,11 +86,12 @@ impl LeaderView {
                 transient.waiting.end_turn(&class, &abilities.serves);
             }
             let credit = sessions.use_credit(session, credit_kind(&class.needs));
-            let since = head.since;
-            transient
-                .waiting
-                .remove(&head.work, &ReadyWork { since, class });
-            grants.push((self.reserve(head.work, session), credit));
+            let ready = ReadyWork {
+                since: head.since,
+                class,
+            };
+            transient.waiting.remove(&head.work, &ready);
+            grants.push((self.reserve(head.work, &ready.class, session), credit));
         }
         grants
     }
@@ -139,9 +144,10 @@ impl LeaderView {
     }
 
     /// The work must not be in a queue.
-    fn reserve(&mut self, work: Work, session: SessionId) -> GrantLease {
+    fn reserve(&mut self, work: Work, class: &WorkClass, session: SessionId) -> GrantLease {
         let free_slots = self.slots_of(session);
-        self.transient.health.note_grant(session);
+        self.transient.health.note_grant(session, step_of(class));
+        self.transient.next_session = SessionId(session.0.wrapping_add(1));
         self.transient.reserved.add(work.clone(), session);
         self.match_if_free(session);
         GrantLease {
@@ -196,7 +202,7 @@ impl LeaderView {
         }
         let session = self.choose_session(&work, class, sessions)?;
         let credit = sessions.use_credit(session, CreditKind::Drive);
-        Some((self.reserve(work, session), credit))
+        Some((self.reserve(work, class, session), credit))
     }
 
     fn choose_session(
@@ -213,29 +219,39 @@ impl LeaderView {
         let can_take =
             |session: &SessionId| room(session) > 0 && self.may_take(*session, class, sessions);
         let servers = self.servers.get(&class.needs)?;
-        let failed_at = self.transient.health.last_failed_at(work);
+        let health = &self.transient.health;
+        let failure = health.last_failure(work);
+        let is_where_it_failed = |session| failure.is_some_and(|at| at.session == session);
+        let fails_its_step =
+            |session| failure.is_some_and(|at| health.has_failed_last(session, &at.step));
         if let Some(preferred) = class.preferred_session
-            && failed_at != Some(preferred)
+            && !is_where_it_failed(preferred)
             && servers.contains(&preferred)
             && can_take(&preferred)
         {
             return Some(preferred);
         }
         let needs_its_room = |session| self.transient.waiting.has(&Needs::Session(session));
+        let first = self.transient.next_session;
+        let in_turns = servers.range(first..).chain(servers.range(..first));
+        let able = in_turns
+            .copied()
+            .filter(can_take)
+            .take(COMPARED_SESSIONS_MAX);
         // A worker without a capacity gives its credit for runs gradually, so that says nothing about its load.
-        let is_unlimited =
-            |session: &SessionId| !self.transient.loads.contains_key(session) && can_take(session);
+        let is_unlimited = |session| !self.transient.loads.contains_key(&session);
         let compares_work =
-            credit_kind(&class.needs) == CreditKind::Drive && servers.iter().any(is_unlimited);
+            credit_kind(&class.needs) == CreditKind::Drive && able.clone().any(is_unlimited);
         let least_work =
             |session: &SessionId| compares_work.then(|| Reverse(self.amount_of_work(*session)));
-        let able = servers.iter().copied().filter(can_take);
         able.max_by_key(|session| {
             (
-                failed_at != Some(*session),
+                !fails_its_step(*session),
+                !is_where_it_failed(*session),
                 !needs_its_room(*session),
                 least_work(session),
                 room(session),
+                *session,
             )
         })
     }
@@ -257,8 +273,46 @@ impl LeaderView {
             sessions.permits(other, credit_kind(&class.needs), &class.workflow)
                 && !class.refused_by.contains(&other)
         };
-        self.transient.health.is_avoided(session)
-            && self.sound_servers(&class.needs, sessions).any(may_get_it)
+        let health = &self.transient.health;
+        if health.is_avoided(session) && self.sound_servers(&class.needs, sessions).any(may_get_it)
+        {
+            return true;
+        }
+        step_of(class).is_some_and(|step| {
+            health.is_avoided_for(session, step)
+                && self
+                    .sound_servers_of(step, &class.needs, sessions)
+                    .any(may_get_it)
+        })
+    }
+
+    fn sound_servers_of(
+        &self,
+        step: &Name,
+        needs: &Needs,
+        sessions: &Sessions,
+    ) -> impl Iterator<Item = SessionId> {
+        self.sound_servers(needs, sessions)
+            .filter(move |session| !self.transient.health.has_failed_last(*session, step))
+    }
+
+    /// Whether another worker could execute a step, and has not failed at it.
+    pub(super) fn has_sound_peer_for(
+        &self,
+        session: SessionId,
+        step: &Name,
+        sessions: &Sessions,
+    ) -> bool {
+        let abilities = self.sessions.get(&session).into_iter();
+        let mut served = abilities.flat_map(|abilities| &abilities.serves);
+        served.any(|needs| {
+            let is_other_step = matches!(needs, Needs::Step { step: other, .. } if other != step);
+            !is_other_step
+                && self
+                    .sound_servers_of(step, needs, sessions)
+                    .next()
+                    .is_some()
+        })
     }
 
     fn sound_servers(&self, needs: &Needs, sessions: &Sessions) -> impl Iterator<Item = SessionId> {
@@ -318,6 +372,14 @@ impl LeaderView {
         let slots = abilities.map_or(0, |abilities| abilities.slots);
         let max = u32::try_from(bounds::GRANTS_PER_COMMAND_MAX).unwrap_or(u32::MAX);
         slots.min(max)
+    }
+}
+
+/// `None` for a run, and for a step that its driver executes.
+fn step_of(class: &WorkClass) -> Option<&Name> {
+    match &class.needs {
+        Needs::Step { step, .. } => Some(step),
+        Needs::Workflow(..) | Needs::Session(_) => None,
     }
 }
 

@@ -2,10 +2,14 @@
 //!
 //! The leader task makes it for each scrape of the metrics, so its cost must not grow with runs, tenants or leases.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::LeaderCore;
-use crate::{effect::Needs, ids::SessionId, time::Timestamp};
+use crate::{
+    effect::Needs,
+    ids::{Name, SessionId},
+    time::Timestamp,
+};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Overview {
@@ -16,12 +20,14 @@ pub struct Overview {
     pub trouble: BTreeMap<SessionId, WorkerTrouble>,
 }
 
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct WorkerTrouble {
     /// The attempts that have failed with a retryable error, a panic or a timeout, as far as this node has seen them.
     pub failed_attempts: u64,
     /// Whether it keeps failing, while another worker for the same work does not.
     pub is_failing: bool,
+    /// The steps at which it keeps failing, while another worker does not.
+    pub failing_steps: Vec<Name>,
     pub is_stalled: bool,
 }
 
@@ -43,11 +49,26 @@ impl LeaderCore {
                 failed_attempts: record.failed_attempts,
                 is_failing: record.keeps_failing()
                     && self.view.has_sound_peer(session, &self.sessions),
+                failing_steps: record
+                    .failing_steps()
+                    .filter(|step| self.view.has_sound_peer_for(session, step, &self.sessions))
+                    .cloned()
+                    .collect(),
                 is_stalled: record.is_stalled,
             };
             (session, trouble)
         });
         described.collect()
+    }
+
+    /// The workflows of which this many runs wait for a worker, or more.
+    pub fn workflows_with_backlog(&self, runs_min: usize) -> BTreeSet<Name> {
+        let totals = self.view.transient.waiting.totals();
+        let behind = totals.filter_map(|(needs, count, _)| match needs {
+            Needs::Workflow(workflow, ..) => (count >= runs_min).then(|| workflow.clone()),
+            Needs::Step { .. } | Needs::Session(_) => None,
+        });
+        behind.collect()
     }
 
     pub fn overview(&self, mono: u64) -> Overview {

@@ -417,6 +417,7 @@ fn two_exclusive_runs_never_share_a_worker() {
         work,
         session: SESSION,
         fence: Fence::from_wire(9),
+        step: None,
     };
     let outputs = step(&mut core, Input::Effects(vec![ended]), 7);
     assert_eq!(granted(&outputs).len(), 1, "the second run");
@@ -587,6 +588,7 @@ fn a_lease_that_has_ended_does_not_expire() {
         work: Work::Step(run(), OperationNo(0)),
         session: SESSION,
         fence: Fence::from_wire(9),
+        step: Some(Name::from_stored("charge")),
     };
     step(&mut core, Input::Effects(vec![ended]), 2_000);
     let outputs = step(&mut core, Input::Tick, 99_000);

@@ -1,7 +1,6 @@
 //! What a command announces to the leader, and what it changes in the memory indexes.
 
 use holdfast_scheduler::values::ready_work::{Stage, WorkClass};
-use std::cell::Cell;
 
 use holdfast_scheduler::{
     bounds::OPERATIONS_PER_ADVANCE_MAX,
@@ -11,6 +10,7 @@ use holdfast_scheduler::{
 };
 
 use super::{
+    counted_rows::CountedRows,
     limit_waiters::waiter_behind_many,
     limits::{admit, limited, set, stripe},
     *,
@@ -61,6 +61,7 @@ fn the_leader_learns_how_long_an_attempt_may_take_and_when_it_has_ended() {
         work,
         session: worker,
         fence,
+        step: None,
     };
     assert!(story.effects.contains(&ended), "{:?}", story.effects);
 }
@@ -251,34 +252,11 @@ fn an_advance_with_many_steps_lets_the_leader_check_their_limit_once_for_each() 
     assert_eq!(checks.count(), OPERATIONS_PER_ADVANCE_MAX);
 }
 
-/// Counts the rows that are read.
-pub struct CountedRows<'a> {
-    pub rows: &'a MemRows,
-    pub count: Cell<usize>,
-}
-
-impl ReadRows for CountedRows<'_> {
-    fn get(&self, key: &Key) -> Result<Option<Row>, Fault> {
-        self.count.set(self.count.get() + 1);
-        self.rows.get(key)
-    }
-
-    fn scan(&self, range: &KeyRange, each: &mut dyn FnMut(Key, Row) -> bool) -> Result<(), Fault> {
-        self.rows.scan(range, &mut |key, row| {
-            self.count.set(self.count.get() + 1);
-            each(key, row)
-        })
-    }
-}
-
 #[test]
 fn the_leader_reads_no_run_to_find_the_step_that_may_pass_before_hundreds_of_others() {
-    let (story, waiter) = waiter_behind_many(levels::NEWEST);
-    let rows = CountedRows {
-        rows: &story.rows,
-        count: Cell::new(0),
-    };
+    let (mut story, waiter) = waiter_behind_many(levels::NEWEST);
+    let rows = CountedRows::new(&mut story.rows);
     let found = AdmissibleWaiters::find(&rows, &story.indexes, &stripe(), story.now).unwrap();
     assert_eq!(found.waiters, [waiter]);
-    assert_eq!(rows.count.get(), 2, "the limit and the only worker");
+    assert_eq!(rows.reads(), 1, "the limit");
 }

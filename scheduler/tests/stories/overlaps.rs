@@ -3,9 +3,7 @@
 mod changes;
 mod ids;
 
-use holdfast_scheduler::{
-    apply::apply, bounds, collected, large_payload, levels, values::attribute::Attribute,
-};
+use holdfast_scheduler::{bounds, collected, large_payload, levels, values::attribute::Attribute};
 
 use super::*;
 use StartOverlap::{Cancel, Latest, Skip};
@@ -449,50 +447,13 @@ fn below_its_level_a_rule_changes_no_row() {
     }
 }
 
-struct CountedRows {
-    rows: MemRows,
-    writes: u32,
-}
-
-impl ReadRows for CountedRows {
-    fn get(&self, key: &Key) -> Result<Option<Row>, Fault> {
-        self.rows.get(key)
-    }
-
-    fn scan(&self, range: &KeyRange, each: &mut dyn FnMut(Key, Row) -> bool) -> Result<(), Fault> {
-        self.rows.scan(range, each)
-    }
-}
-
-impl Rows for CountedRows {
-    fn put(&mut self, key: Key, row: Row) {
-        self.writes += 1;
-        self.rows.put(key, row);
-    }
-
-    fn delete(&mut self, key: Key) {
-        self.writes += 1;
-        self.rows.delete(key);
-    }
-}
-
 #[test]
 fn a_debounced_or_collected_event_writes_fewer_rows_than_a_plain_start() {
     let writes = [None, Some(DEBOUNCE), Some(COLLECT), Some(Skip)].map(|rule| {
         let (mut story, _) = story_with_worker();
         send(&mut story, event(1, rule));
-        let body = Body::Batch {
-            epoch: story.epoch,
-            proposed_at: story.now,
-            commands: vec![Command::Client(ClientCommand::Start(event(2, rule)))],
-        };
-        let (index, level) = (LogIndex(story.last_index + 1), story.level);
-        let mut rows = CountedRows {
-            rows: story.rows,
-            writes: 0,
-        };
-        apply(&mut rows, &mut story.indexes, index, &Entry { level, body }).unwrap();
-        rows.writes
+        let start = Command::Client(ClientCommand::Start(event(2, rule)));
+        story.count_rows(start).1.writes
     });
     assert_eq!(writes, [6, 4, 4, 3]);
 }

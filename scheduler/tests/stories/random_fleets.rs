@@ -206,9 +206,10 @@ impl History {
     fn could_begin(&self, run: &Run, step: &Step) -> bool {
         let story = &self.fleet.story;
         let is_open = |name| story.rows.limit(name).unwrap().unwrap().admits(story.now);
-        let has_room = views::sessions(&story.rows).unwrap().iter().any(|session| {
+        let pool = run.worker_pool(step);
+        let has_room = pool.members(&story.indexes.registry).any(|session| {
             let attempts = u32::try_from(self.fleet.attempts_at(session.id)).unwrap();
-            run.worker_pool(step).contains(session) && session.capacity.unwrap().free(attempts) > 0
+            session.capacity.unwrap().free(attempts) > 0
         });
         has_room
             && step.attempts.lease().is_none()

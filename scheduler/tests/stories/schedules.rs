@@ -1,16 +1,18 @@
 //! Schedules: each time starts one run, and the overlap policy decides about those that come too early.
 
-use std::cell::Cell;
-
 use holdfast_scheduler::{
     bounds,
     commands::starts::change_schedule::revision,
     leader::{Input, Output},
-    schedules,
+    levels, schedules,
     values::schedule::{Schedule, ScheduleState, TimeOutcome},
 };
 
-use super::{deploys::deploy, effects::CountedRows, *};
+use super::{
+    counted_rows::{CountedRows, Counts},
+    deploys::deploy,
+    *,
+};
 
 /// The schedule has a time every minute.
 pub fn time(minutes: u64) -> ScheduledTime {
@@ -299,13 +301,10 @@ fn a_search_for_the_open_runs_of_a_schedule_reads_a_limited_number_of_rows() {
         let id = run_id(&format!("report/{number}"));
         story.rows.put(Key::Run(id), row.clone());
     }
-    let rows = CountedRows {
-        rows: &story.rows,
-        count: Cell::new(0),
-    };
+    let rows = CountedRows::new(&mut story.rows);
     let spec = new_schedule(Overlap::Allow).spec;
     let open = schedules::open_runs(&rows, &spec).unwrap();
-    assert_eq!((open.len(), rows.count.get()), (0, 10_000));
+    assert_eq!((open.len(), rows.reads()), (0, 10_000));
 }
 
 #[test]
@@ -402,19 +401,30 @@ fn a_schedule_that_could_not_start_a_run_is_refused() {
 
 #[test]
 fn a_cluster_has_a_maximum_number_of_schedules() {
-    let (mut story, _) = scheduled(Overlap::Skip);
-    for number in 2..bounds::SCHEDULES_MAX {
+    for (level, count_max) in [
+        (levels::RELEASE_0_5_0, bounds::FEW_SCHEDULES_MAX),
+        (levels::NEWEST, bounds::SCHEDULES_MAX),
+    ] {
+        let (mut story, _) = scheduled(Overlap::Skip);
+        story.level = level;
         let mut other = schedule(&story);
-        other.spec.start.run = run_id(&format!("other-{number}"));
-        let key = Key::Schedule(other.name());
-        story.rows.put(key, Row::Schedule(Arc::new(other)));
-    }
-    for (id, is_refused) in [("last", false), ("one-more", true)] {
-        let mut new = new_schedule(Overlap::Skip);
-        new.spec.start.run = run_id(id);
-        let reply = change(&mut story, ScheduleChange::Create(Box::new(new)));
-        let is_too_large = matches!(reply, Reply::Rejected(Rejected::TooLarge { .. }));
-        assert_eq!(is_too_large, is_refused, "{reply:?}");
+        for number in 2..count_max {
+            other.spec.start.run = run_id(&format!("other-{number}"));
+            let row = Row::Schedule(Arc::new(other.clone()));
+            story.put_row(Key::Schedule(other.name()), row);
+        }
+        for (id, is_refused) in [("last", false), ("one-more", true)] {
+            let mut new = new_schedule(Overlap::Skip);
+            new.spec.start.run = run_id(id);
+            let create = ClientCommand::ChangeSchedule(ChangeSchedule {
+                change: ScheduleChange::Create(Box::new(new)),
+                request: None,
+            });
+            let (reply, Counts { reads, .. }) = story.count_rows(Command::Client(create));
+            let is_too_large = matches!(reply, Reply::Rejected(Rejected::TooLarge { .. }));
+            assert_eq!(is_too_large, is_refused, "{reply:?}");
+            assert!(reads < 20, "{reads} rows were read");
+        }
     }
 }
 

@@ -14,7 +14,7 @@ use holdfast_scheduler::{
     levels,
     memory_indexes::MemoryIndexes,
     reply::*,
-    rows::{MemRows, TypedRows},
+    rows::{Key, MemRows, Row, Rows, TypedRows},
     schedules,
     time::{Millis, Timestamp},
     values::outgoing::RequestTry,
@@ -24,6 +24,8 @@ use holdfast_scheduler::{
     },
     views::{self, AnyRun},
 };
+
+use crate::counted_rows::{CountedRows, Counts};
 
 /// A replica in memory, with the clock and the epoch of its leader.
 #[derive(Clone)]
@@ -138,6 +140,29 @@ impl Story {
             commands,
         };
         self.apply_entry(body).replies
+    }
+
+    /// Stores a row without a command, for states that would take too long to reach.
+    pub fn put_row(&mut self, key: Key, row: Row) {
+        self.indexes.registry.update(&key, Some(&row));
+        self.rows.put(key, row);
+    }
+
+    /// Applies a command without checking the invariants, and counts the rows that it reads and writes.
+    pub fn count_rows(&mut self, command: Command) -> (Reply, Counts) {
+        self.last_index += 1;
+        let entry = Entry {
+            level: self.level,
+            body: Body::Batch {
+                epoch: self.epoch,
+                proposed_at: self.now,
+                commands: vec![command],
+            },
+        };
+        let mut rows = CountedRows::new(&mut self.rows);
+        let index = LogIndex(self.last_index);
+        let mut applied = apply(&mut rows, &mut self.indexes, index, &entry).unwrap();
+        (applied.replies.remove(0), rows.counts())
     }
 
     /// Applies a command of a client or a worker.

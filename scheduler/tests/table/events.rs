@@ -18,6 +18,7 @@ named!(COMMANDS, command_name(Command),
     Command::Client(ClientCommand::MoveRun(_)) => "move",
     Command::Client(ClientCommand::RestartRun(_)) => "restart",
     Command::Client(ClientCommand::RampVersion(_)) => "ramp-version",
+    Command::Client(ClientCommand::PauseWorkflow(_)) => "pause-workflow",
     Command::Client(ClientCommand::RetireVersion(_)) => "retire-version",
     Command::Client(ClientCommand::ReturnLeases(_)) => "return",
     Command::Client(ClientCommand::Detach(_)) => "detach",
@@ -325,6 +326,13 @@ pub fn events() -> Vec<Event> {
                 workflow: name("order"),
                 version: Version(1),
                 percent: 10,
+                request: None,
+            }))
+        }),
+        event("pause workflow", |_| {
+            client(ClientCommand::PauseWorkflow(PauseWorkflow {
+                workflow: name("order"),
+                is_paused: true,
                 request: None,
             }))
         }),

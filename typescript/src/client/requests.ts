@@ -78,7 +78,7 @@ export class SentRequest<Reply = unknown> {
    * @throws {ClientError} The kind is `not_found` if the run does not know the ID, or does not know it any more.
    */
   async result(options: ReplyOptions = {}): Promise<Reply> {
-    const { timeout = "30s", signal } = only("a request", options, "timeout", "signal");
+    const { timeout, signal } = only("a request", options, "timeout", "signal");
     let call = this.#call({ reply: { id: this.id, timeout_ms: ms(timeout) } });
     if (this.#fields && (this.#position === undefined || "start" in this.#fields.to)) {
       // Only with its start can the request reach the next generation, in which it has another position.

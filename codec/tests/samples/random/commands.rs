@@ -225,6 +225,11 @@ impl Choices {
                 percent: self.n32(),
                 request: self.maybe(Self::request),
             }),
+            ClientCommand::PauseWorkflow(_) => ClientCommand::PauseWorkflow(PauseWorkflow {
+                workflow: self.name(),
+                is_paused: self.flag(),
+                request: self.maybe(Self::request),
+            }),
             ClientCommand::RetireVersion(_) => ClientCommand::RetireVersion(RetireVersion {
                 workflow: self.name(),
                 version: Version(self.n32()),

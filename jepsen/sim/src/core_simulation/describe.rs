@@ -278,6 +278,10 @@ fn describe_client_command(command: &ClientCommand) -> String {
         ClientCommand::SetShare(set) => format!("session {} gives {:?}", set.session, set.share),
         ClientCommand::Detach(session) => format!("session {session} leaves"),
         ClientCommand::Deploy(deploy) => format!("deploy {}@v{}", deploy.workflow, deploy.version),
+        ClientCommand::PauseWorkflow(pause) if pause.is_paused => {
+            format!("pause {}", pause.workflow)
+        }
+        ClientCommand::PauseWorkflow(pause) => format!("resume {}", pause.workflow),
         ClientCommand::RampVersion(ramp) => describe_ramp(ramp),
         ClientCommand::RetireVersion(retire) => describe_retire(retire),
         ClientCommand::MoveRun(moved) => describe_move(moved),

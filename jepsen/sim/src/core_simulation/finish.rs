@@ -6,7 +6,8 @@ use holdfast_scheduler::{
     effect::Needs,
     entry::{
         AdmitWaiters, Advance, AttemptOutcome, ChangeRun, ClientCommand, Command, GrantLease,
-        LeaderCommand, OperationKind, Report, ReturnLeases, RunAction, Signal, StepResult, Work,
+        LeaderCommand, OperationKind, PauseWorkflow, Report, ReturnLeases, RunAction, Signal,
+        StepResult, Work,
     },
     ids::{Fence, Name, OperationNo, Protocol, RequestId, SessionId, Version},
     large_payload,
@@ -33,6 +34,18 @@ const ROUNDS_PER_WORKER: u32 = 25;
 const QUEUES: [&str; 2] = ["q", "elsewhere"];
 
 impl Generator {
+    fn resume_workflows(&mut self) -> Result<(), Violation> {
+        let registry = &self.group().indexes().registry;
+        for workflow in registry.paused_workflows().clone() {
+            self.apply_client_command(ClientCommand::PauseWorkflow(PauseWorkflow {
+                workflow,
+                is_paused: false,
+                request: None,
+            }))?;
+        }
+        Ok(())
+    }
+
     /// Continues the history without faults until every run has ended, and every request has its outcome.
     pub fn finish_all_runs(&mut self) -> Result<(), Violation> {
         (
@@ -41,6 +54,7 @@ impl Generator {
         ) = (0, 0);
         self.heal_nodes()?;
         self.delete_schedules()?;
+        self.resume_workflows()?;
         let mut sessions = BTreeMap::new();
         for round in 0..ROUNDS_MAX + self.rounds_to_catch_up() {
             if self.open_runs().iter().all(|run| is_idle_entity(run)) && self.outgoing().is_empty()

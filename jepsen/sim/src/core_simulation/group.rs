@@ -324,6 +324,7 @@ fn may_panic(command: &Command) -> bool {
             | ClientCommand::SetShare(_)
             | ClientCommand::Deploy(_)
             | ClientCommand::RampVersion(_)
+            | ClientCommand::PauseWorkflow(_)
             | ClientCommand::RetireVersion(_)
             | ClientCommand::SetLimit(_)
             | ClientCommand::SetSetting(_)

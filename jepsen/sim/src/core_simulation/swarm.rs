@@ -217,6 +217,11 @@ impl Swarm {
         self.entries % 11 == 2
     }
 
+    /// Whether people pause workflows. As with schedules, the dice do not decide this.
+    pub fn has_paused_workflows(&self) -> bool {
+        self.entries % 13 == 6
+    }
+
     /// Whether the history has a second part, with requests and streams. As with schedules, the dice do not decide this.
     pub fn has_requests_and_streams(&self) -> bool {
         self.entries % 5 == 1

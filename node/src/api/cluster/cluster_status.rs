@@ -24,12 +24,15 @@ use super::{
     sites,
 };
 use crate::{
-    api::{Call, forward::Method, status},
+    api::{Call, access::Caller, forward::Method, status},
     backup::schedule::LastBackup,
     diagnostics::recent_trouble,
     machine::SnapshotRows,
     metrics::{gauges, sync_times},
-    partitions::Partition,
+    partitions::{
+        Partition,
+        gate::{Source, WorkName},
+    },
     serve::tls,
     storage::{disk::Disk, release},
 };
@@ -128,6 +131,7 @@ impl ClusterApi {
             let expiry = certificate.and_then(|own| tls::near_expiry_unix_ms(own, &*self.0.clock));
             own.certificate_expires_unix_ms = expiry.unwrap_or_default();
             recent_trouble::add_to(own);
+            own.list_overload = self.0.scans.overload();
             own.wall_clock_unix_ms = reply.wall_clock_unix_ms;
             own.wrong_clock_rate_permille = reply.wrong_clock_rate_permille;
         }
@@ -221,6 +225,10 @@ impl ClusterApi {
             recent_leader_changes: self.0.diagnostics.recent_leader_changes(partition.number),
             leader_age_ms: self.0.diagnostics.leader_age_ms(partition.number),
             troubled_workers: partition.troubled_workers.load(Ordering::Relaxed),
+            overload: partition.gate.overload().map(overload),
+            multiplying_workflows: (partition.growth.multiplying().iter())
+                .map(ToString::to_string)
+                .collect(),
             disputed: matches!(partition.replica.verdict(), Verdict::Disputed(_)),
         })
     }
@@ -257,6 +265,7 @@ impl ClusterApi {
                     node.has_expiring_client = own.has_expiring_client;
                     node.drops_log_lines = own.drops_log_lines;
                     node.recent_fsync_p99_ms = own.recent_fsync_p99_ms;
+                    node.list_overload.clone_from(&own.list_overload);
                 }
                 node.wall_clock_unix_ms = status.wall_clock_unix_ms;
                 node.wrong_clock_rate_permille = status.wrong_clock_rate_permille;
@@ -301,6 +310,36 @@ impl ClusterApi {
             (node.node, reply.map(Response::into_inner))
         });
         join_all(calls).await.into_iter().collect()
+    }
+}
+
+fn overload(source: Source) -> v1::Overload {
+    let mut overload = v1::Overload {
+        caller: source.host.map(|host| host.to_string()).unwrap_or_default(),
+        ..v1::Overload::default()
+    };
+    match source.name {
+        WorkName::Workflow(name) => overload.workflow = name.to_string(),
+        WorkName::Message(name) => overload.message = name.to_string(),
+    }
+    overload
+}
+
+/// Removes what a key that is limited to some workflows may not know about the work of others.
+pub(super) fn hide_other_workflows(status: &mut v1::ClusterStatusReply, caller: &Caller) {
+    if !caller.has_workflow_limits() {
+        return;
+    }
+    for group in &mut status.groups {
+        let workflows = &mut group.multiplying_workflows;
+        workflows.retain(|workflow| caller.permits_workflow(workflow));
+    }
+    let of_groups = status.groups.iter_mut().map(|group| &mut group.overload);
+    let of_nodes = status.nodes.iter_mut().map(|node| &mut node.list_overload);
+    for overload in of_groups.chain(of_nodes).flatten() {
+        if !caller.permits_workflow(&overload.workflow) {
+            *overload = v1::Overload::default();
+        }
     }
 }
 

@@ -19,11 +19,12 @@ use holdfast_scheduler::{
     views::{self, RequestView},
 };
 use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore, oneshot},
+    sync::{Semaphore, oneshot},
     time::{sleep, timeout},
 };
 use tonic::{Request, Response, Status};
 
+use super::lanes::Turn;
 use crate::{
     api::{
         Api, describe,
@@ -41,27 +42,6 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// clock, which can jump, is read as often.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
-/// Keeps the requests of one sender to one run in their order. The next one is sent when this is dropped.
-pub(super) struct Turn {
-    pub(super) earlier: Option<oneshot::Receiver<()>>,
-    pub(super) sending: Arc<Semaphore>,
-    pub(super) _stored: oneshot::Sender<()>,
-}
-
-impl Turn {
-    async fn wait_for_earlier(&mut self) {
-        if let Some(earlier) = &mut self.earlier {
-            _ = earlier.await;
-        }
-        self.earlier = None;
-    }
-
-    async fn wait(&mut self) -> Option<OwnedSemaphorePermit> {
-        self.wait_for_earlier().await;
-        Arc::clone(&self.sending).acquire_owned().await.ok()
-    }
-}
-
 pub(super) struct Delivery {
     pub(super) api: Arc<Api>,
     pub(super) partition: Arc<Partition>,
@@ -70,16 +50,25 @@ pub(super) struct Delivery {
 }
 
 impl Delivery {
-    /// Very many deliveries may wait for their turn, so they hold neither their input nor a large future until then.
-    pub(super) async fn run(self, mut turn: Turn) {
-        tokio::select! {
+    /// Very many deliveries may wait for their target, so they hold neither their input nor a large future until then.
+    pub(super) async fn run(self, turn: Turn) {
+        let permit = turn.wait_for_target().await;
+        Box::pin(self.deliver((turn, permit))).await;
+    }
+
+    /// Works like `run` once the turn has come. A request that is given up before is withdrawn at once.
+    pub(super) async fn run_unless_given_up(self, turn: oneshot::Receiver<Turn>) {
+        let may_send = async {
+            let turn = turn.await.ok()?;
+            let permit = turn.wait_for_target().await;
+            Some((turn, permit))
+        };
+        let held = tokio::select! {
             biased;
-            permit = turn.wait() => Box::pin(self.deliver((turn, permit))).await,
-            () = self.given_up() => {
-                Box::pin(self.deliver(())).await;
-                turn.wait_for_earlier().await;
-            }
-        }
+            Some(held) = may_send => Some(held),
+            () = self.given_up() => None,
+        };
+        Box::pin(self.deliver(held)).await;
     }
 
     /// Returns when the row is gone. Drops `held` as soon as the other run has the request.

@@ -65,7 +65,7 @@ impl StreamReader {
 }
 
 /// The children that an Advance wants to start.
-fn children_of(advance: &Advance) -> impl Iterator<Item = (OperationNo, &ChildSpec)> {
+pub(super) fn children_of(advance: &Advance) -> impl Iterator<Item = (OperationNo, &ChildSpec)> {
     advance.operations.iter().filter_map(|operation| {
         let OperationKind::Child(child) = &operation.kind else {
             return None;

@@ -172,6 +172,7 @@ fn events(rows: &dyn ReadRows, entry: &Entry, applied: &Applied) -> Vec<TapEvent
             work,
             session,
             fence,
+            ..
         } => Some(TapEvent::LeaseEnded {
             work: work.into(),
             session: session.0,

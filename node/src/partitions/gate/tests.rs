@@ -19,7 +19,7 @@ struct Log {
 }
 
 fn source(name: &str) -> Source {
-    let name = Name::from_stored(name);
+    let name = WorkName::Workflow(Name::from_stored(name));
     Source { host: None, name }
 }
 
@@ -147,4 +147,23 @@ async fn a_call_that_is_given_up_keeps_no_place() {
         (state.in_flight, state.waiting, state.sources.len()),
         (0, 0, 0)
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_flood_is_named_as_an_overload_while_it_lasts_but_not_if_nothing_is_committed() {
+    let log = Log::new(4 * MILLISECOND, 5 * MILLISECOND);
+    assert!(log.commit("payment").await);
+    assert_eq!(log.gate.overload(), None);
+    let flood = log.flood(5_000);
+    sleep(2 * OVERLOAD_LASTS).await;
+    assert_eq!(log.gate.overload(), Some(source("import")));
+    drop(flood);
+    sleep(OVERLOAD_LASTS).await;
+    assert_eq!(log.gate.overload(), None);
+
+    let hanging = Log::new(Duration::ZERO, Duration::from_hours(1));
+    let _flood = hanging.flood(5_000);
+    sleep(2 * OVERLOAD_LASTS).await;
+    assert!(hanging.gate.counts().refused > 0);
+    assert_eq!(hanging.gate.overload(), None);
 }

@@ -181,6 +181,7 @@ async fn the_http_api_keeps_its_promises() {
         schedules::a_late_repeat_of_a_change_with_the_same_key_has_no_effect
         schedules::an_update_changes_the_fields_that_it_has_and_its_late_repeat_nothing
         schedules::a_wrong_schedule_is_refused_with_its_field
+        schedules::the_list_has_pages_and_can_be_narrowed_by_a_prefix
         cluster::a_follower_lists_workers_with_their_leases
         cluster::a_worker_that_is_drained_gets_no_more_runs
         cluster::a_late_repeat_of_a_drain_does_not_stop_the_next_worker_of_that_name

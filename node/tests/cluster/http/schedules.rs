@@ -250,3 +250,31 @@ pub(super) async fn a_wrong_schedule_is_refused_with_its_field(api: &TestApi) {
     delete().await.has_status(200);
     delete().await.has_problem(404, "HF3003");
 }
+
+pub(super) async fn the_list_has_pages_and_can_be_narrowed_by_a_prefix(api: &TestApi) {
+    let names = ["audit", "bill-1", "bill-2", "bill-3", "clean"];
+    for name in names {
+        let mut schedule = nightly();
+        schedule["name"] = name.into();
+        api.post(0, "/schedules", schedule).await.has_status(200);
+    }
+    let page = async |query: &str| {
+        let answer = api.get(1, &format!("/schedules?{query}")).await;
+        let body = answer.has_status(200).body;
+        let schedules = body["schedules"].as_array().unwrap().iter();
+        let names: Vec<&Value> = schedules.map(|schedule| &schedule["name"]).collect();
+        (json!(names), body["next_page_token"].clone())
+    };
+    let (first, token) = page("prefix=bill&page_size=2").await;
+    assert_eq!(first, json!(["bill-1", "bill-2"]));
+    let token = token.as_str().unwrap();
+    let last = page(&format!("prefix=bill&page_size=2&page_token={token}")).await;
+    assert_eq!(last, (json!(["bill-3"]), Value::Null));
+    assert_eq!(page("").await, (json!(names), Value::Null));
+    assert_eq!(page("overdue=true").await, (json!([]), Value::Null));
+    for name in names {
+        let path = format!("/schedules/{name}");
+        let deleted = api.call(0, Method::DELETE, &path, Value::Null).await;
+        deleted.has_status(200);
+    }
+}

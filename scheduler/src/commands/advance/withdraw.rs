@@ -29,7 +29,7 @@ pub(super) fn withdraw<R: Rows>(
     withdrawal: &Withdrawal,
     changes: &mut Changes,
 ) -> Result<(), Fault> {
-    warn_of_unseen_replies(context, run, withdrawal)?;
+    warn_of_unseen_replies(context, run, withdrawal, changes)?;
     for operation in &withdrawal.operations {
         if let Some(map) = run.map_mut(*operation) {
             map.withdraw();
@@ -76,6 +76,7 @@ fn warn_of_unseen_replies<R: Rows>(
     context: &ApplyContext<'_, R>,
     run: &mut Run,
     withdrawal: &Withdrawal,
+    changes: &Changes,
 ) -> Result<(), Fault> {
     // Waits and children are common losers, and must not cost a scan.
     let has_ended = |operation: &&OperationNo| {
@@ -95,32 +96,34 @@ fn warn_of_unseen_replies<R: Rows>(
         return Ok(());
     }
     let (mut requests, mut warnings) = (BTreeMap::new(), Vec::new());
+    let mut read = |operations: &[Operation], outcomes: &[(OperationNo, Outcome)]| {
+        for operation in operations
+            .iter()
+            .filter(|operation| ended.contains(&operation.number))
+        {
+            if let OperationKind::Step(StepSpec {
+                request: Some(request),
+                ..
+            }) = &operation.kind
+            {
+                let warning = Warning::of_unseen_reply(&request.run, &request.name);
+                requests.insert(operation.number, warning);
+            }
+        }
+        let replied = outcomes.iter().filter(|(_, outcome)| outcome.is_done());
+        warnings.extend(replied.filter_map(|(operation, _)| requests.remove(operation)));
+    };
     let first = Key::Journal(run.id.clone(), run.generation, run.first_replayed_row());
     context.scan(
         &KeyRange::starting_at(first, PrefixDepth::Two),
         &mut |_, row| {
             let Row::Journal(row) = row else { return false };
-            for operation in row
-                .operations
-                .iter()
-                .filter(|operation| ended.contains(&operation.number))
-            {
-                if let OperationKind::Step(StepSpec {
-                    request: Some(request),
-                    ..
-                }) = &operation.kind
-                {
-                    requests.insert(
-                        operation.number,
-                        Warning::of_unseen_reply(&request.run, &request.name),
-                    );
-                }
-            }
-            let replied = row.outcomes.iter().filter(|(_, outcome)| outcome.is_done());
-            warnings.extend(replied.filter_map(|(operation, _)| requests.remove(operation)));
+            read(&row.operations, &row.outcomes);
             true
         },
     )?;
+    // A second try inherits a reply in the Advance that requests it.
+    read(&changes.accepted_operations, &changes.undelivered_outcomes);
     run.add_warnings(&warnings);
     Ok(())
 }

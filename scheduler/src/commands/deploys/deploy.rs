@@ -25,6 +25,7 @@ pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Deploy) -> Re
         .max(ramped)
         .max(Some(workflow.current));
     let row = Workflow {
+        paused_since: workflow.paused_since,
         rolled_back_from: highest
             .filter(|highest| *highest > version && context.level >= levels::ROLLBACK_REMEMBERED),
         name: name.clone(),

@@ -3,7 +3,7 @@
 //! Commands schedule an undo without regard to its limits, and `follow_run` then lets it join their queues. Only the undo
 //! that is due has a place there. Undos have a lane of their own (`Lane`), and are called like steps (`limit_calls`).
 
-use std::{ops::Bound, sync::Arc};
+use std::ops::Bound;
 
 use crate::{
     apply_context::ApplyContext,

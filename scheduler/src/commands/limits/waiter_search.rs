@@ -20,10 +20,8 @@ use crate::{
     time::{Millis, Timestamp},
     values::{
         limit_waiter::{LimitWaiter, WorkerPool},
-        run::Session,
         run_order::{Lane, QueuePlace},
     },
-    views,
 };
 
 /// A called step whose pool has room is about to be admitted, so other pools leave it the admission. They do so no longer

@@ -327,9 +327,16 @@ fn inherit_key<R: Rows>(
     if let (Inheritance::Request { last, .. }, Some(request)) =
         (&leftover.inheritance, &mut spec.request)
     {
+        // No person has corrected anything between the attempts of a child, so a call that differs must not pay again.
+        let follows_attempt =
+            leftover.second_try == SecondTry::Afresh && run.tries.key_owner.is_some();
         Arc::make_mut(request).this_try = RequestTry {
             number: last.number + 1,
-            second_try: leftover.second_try.below(),
+            second_try: if follows_attempt {
+                SecondTry::Retry
+            } else {
+                leftover.second_try.below()
+            },
             ..*last
         };
     }

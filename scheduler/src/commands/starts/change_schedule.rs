@@ -16,7 +16,6 @@ use crate::{
     levels,
     reply::{Rejected, Reply},
     rows::{Fault, Key, Rows, TypedRows},
-    schedules,
     time::Timestamp,
     values::{
         schedule::{NewestRun, Schedule, ScheduleState},

@@ -131,8 +131,9 @@ pub fn describe<R: Rows>(
         Work::Step(..) | Work::Undo(..) | Work::Run(_) => work.clone(),
     };
     Ok(Some(Failure {
-        lease: matches!(code, RETRYABLE | PANICKED | TIMED_OUT).then_some(FailedLease {
+        lease: matches!(code, RETRYABLE | PANICKED | TIMED_OUT).then(|| FailedLease {
             retry,
+            step: name.clone(),
             session: lease.session,
             fence: lease.fence,
         }),

@@ -32,12 +32,14 @@ fn attempt_ended(session: SessionId) -> Effect {
         work: Work::Step(run(), OperationNo(1)),
         session,
         fence: Fence::from_wire(1),
+        step: Some(Name::from_stored("charge")),
     }
 }
 
 fn failures(session: SessionId, count: usize) -> Input {
     let failed = FailedLease {
         retry: Work::Run(run()),
+        step: Name::from_stored("charge"),
         session,
         fence: Fence::from_wire(1),
     };
@@ -83,7 +85,7 @@ fn a_worker_that_alone_keeps_failing_is_named_and_gets_only_trials_until_one_suc
     assert_eq!(chosen(&mut core, Input::Tick, 5_000), [BROKEN]);
     let success = Input::Effects(vec![attempt_ended(BROKEN)]);
     assert_eq!(chosen(&mut core, success, 5_001), [BROKEN; 2]);
-    let trouble = core.worker_trouble()[&BROKEN];
+    let trouble = &core.worker_trouble()[&BROKEN];
     assert_eq!((trouble.failed_attempts, trouble.is_failing), (5, false));
 }
 
@@ -113,4 +115,59 @@ fn a_stalled_worker_gets_no_work_until_its_steps_run_again() {
     assert_eq!(chosen(&mut core, ready(&["a", "b"]), 0), [SESSION]);
     assert_eq!(chosen(&mut core, Input::Tick, 20_000), []);
     assert_eq!(chosen(&mut core, stalled(false), 20_000), [BROKEN]);
+}
+
+#[test]
+fn a_worker_whose_other_steps_work_is_named_for_the_one_that_fails_and_avoided_for_it() {
+    let mut core = leader_with_two_workers(1);
+    let attach = |session| {
+        let mut attach = attached();
+        if let Effect::SessionAttached {
+            session: id, steps, ..
+        } = &mut attach
+        {
+            (*id, *steps) = (session, ["charge", "mail"].map(Name::from_stored).into());
+        }
+        attach
+    };
+    step(
+        &mut core,
+        Input::Effects(vec![attach(SESSION), attach(BROKEN)]),
+        0,
+    );
+    let credit = Input::Credit {
+        session: BROKEN,
+        drives: 0,
+        steps: 100,
+    };
+    step(&mut core, credit, 0);
+    for _ in 0..5 {
+        step(&mut core, failures(BROKEN, 1), 0);
+        let mail_sent = Effect::LeaseEnded {
+            work: Work::Step(run(), OperationNo(2)),
+            session: BROKEN,
+            fence: Fence::from_wire(2),
+            step: Some(Name::from_stored("mail")),
+        };
+        step(&mut core, Input::Effects(vec![mail_sent]), 0);
+    }
+    let trouble = &core.worker_trouble()[&BROKEN];
+    assert!(!trouble.is_failing);
+    assert_eq!(trouble.failing_steps, [Name::from_stored("charge")]);
+
+    let ready_steps = |name: &str, count| {
+        let needs = Needs::Step {
+            queue: Name::from_stored("q"),
+            step: Name::from_stored(name),
+        };
+        let ready = WorkClass::new(Name::from_stored("order"), needs).ready_since(Timestamp(0));
+        let works = (0..count).map(|nth| Work::Step(RunId::from_stored(name), OperationNo(nth)));
+        Input::Effects(
+            works
+                .map(|work| Effect::Ready(work, ready.clone()))
+                .collect(),
+        )
+    };
+    assert_eq!(chosen(&mut core, ready_steps("charge", 6), 0), [SESSION; 4]);
+    assert_eq!(chosen(&mut core, ready_steps("mail", 2), 0), [BROKEN; 2]);
 }

@@ -4,10 +4,10 @@ use bytes::Bytes;
 use holdfast_scheduler::{
     entry::{
         Advance, AnswerKind, AnswerWait, ChangeRun, ClientCommand, CompleteStep, Deploy, IfEnded,
-        KeyChange, KeyHash, LimitSpec, MoveRun, NewKey, NodeSecret, Progress, RampVersion,
-        RememberCall, Report, RestartPoint, RestartRun, RetireVersion, RetryNow, ReturnLeases,
-        Role, RunAction, RunOrder, SaveValue, SetLimit, SetSetting, Signal, Start, StatedOutcome,
-        StepResult, StepSelector, Warning, Work,
+        KeyChange, KeyHash, LimitSpec, MoveRun, NewKey, NodeSecret, PauseWorkflow, Progress,
+        RampVersion, RememberCall, Report, RestartPoint, RestartRun, RetireVersion, RetryNow,
+        ReturnLeases, Role, RunAction, RunOrder, SaveValue, SetLimit, SetSetting, Signal, Start,
+        StatedOutcome, StepResult, StepSelector, Warning, Work,
     },
     ids::{
         AdvanceNo, DeliveryNo, Digest, Name, OperationNo, Priority, Protocol, RequestId, SerialKey,
@@ -34,6 +34,15 @@ impl Generator {
             Action::AnswerWait => ClientCommand::AnswerWait(self.resolve()),
             Action::Cancel => RunAction::Cancel.command(self.change()),
             Action::Terminate => RunAction::Terminate.command(self.change()),
+            Action::Pause | Action::Resume
+                if self.swarm.has_paused_workflows() && self.dice.chance(50) =>
+            {
+                ClientCommand::PauseWorkflow(PauseWorkflow {
+                    workflow: name("order"),
+                    is_paused: self.dice.chance(50),
+                    request: Some(self.request()),
+                })
+            }
             Action::Pause => RunAction::Pause.command(self.change()),
             Action::Resume => RunAction::Resume.command(self.change()),
             Action::RetryNow if self.dice.chance(20) => ClientCommand::CompleteStep(self.settle()),

@@ -2,7 +2,7 @@
 
 use std::{path::PathBuf, time::Duration};
 
-use holdfast_raft::DiskUsage;
+use holdfast_raft::{DiskUsage, Freshness};
 
 use super::{
     EVERY, LOW_DISK, MIB, Row, bytes_in, form_single_node, keeping, places_of, restart, store,
@@ -120,4 +120,25 @@ async fn a_checkpoint_has_the_blob_files_and_finds_a_flipped_bit_in_them() {
     std::fs::write(&linked.path, bytes).unwrap();
     let error = checkpoint.verify_tables().unwrap_err().to_string();
     assert!(error.contains("cluster replace"), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_read_that_finds_a_flipped_bit_stops_its_replica() {
+    let mut cluster = form_single_node(1, keeping(100 * MIB)).await;
+    store(&cluster, 1, 40_000).await;
+    flush(&cluster).await;
+    restart(&mut cluster, |_| ()).await;
+    let node = cluster.node(1);
+    let [name] = blob_files(node).try_into().unwrap();
+    let file = node.folder().join("state").join(name);
+    let mut bytes = std::fs::read(&file).unwrap();
+    bytes[20_000] ^= 1;
+    std::fs::write(&file, bytes).unwrap();
+
+    let replica = node.replica(1);
+    let read = replica.read(Freshness::Stale, |rows| rows.scan(b"", b"\xff", 100));
+    assert!(read.await.unwrap().0.is_err());
+    wait_until("the replica stops", || replica.status().running.is_err()).await;
+    let reason = replica.status().running.unwrap_err();
+    assert!(reason.contains("cluster replace"), "{reason}");
 }
