@@ -109,6 +109,7 @@ pub enum FaultKind {
     Cpu,
     Throttle,
     Flood,
+    Overload,
     Oom,
     Clock,
     Clocks,
@@ -172,6 +173,7 @@ pub const FAULTS: &[(FaultKind, &str, &str)] = &[
     (FaultKind::Cpu, "cpu", "a node gets only 5 % of one processor"),
     (FaultKind::Throttle, "throttle", "nodes and workers get 10 to 50 ms of processor time in each 100 ms, as with a container's CPU limit"),
     (FaultKind::Flood, "flood", "one tenant starts 400 runs as fast as it can: all of them must complete"),
+    (FaultKind::Overload, "overload", "800 callers start a run at once, while each node gets a quarter of a processor"),
     (FaultKind::Oom, "oom", "a node gets no more memory, so the kernel kills it"),
     (FaultKind::Clock, "clock", "a node's clock is up to a day ahead; with feature chaos it also changes while the node runs"),
     (FaultKind::Clocks, "clocks", "the clocks of most nodes are hours ahead for some seconds; needs a binary with feature chaos"),
@@ -268,6 +270,7 @@ impl FaultKind {
             self,
             Self::Herd
                 | Self::Flood
+                | Self::Overload
                 | Self::InterruptedBatch
                 | Self::RolledBackWorker
                 | Self::WrongPayload
@@ -307,7 +310,7 @@ impl FaultKind {
             {
                 Some("needs /proc, to identify connections")
             }
-            Self::Throttle if !Path::new("/proc/self/stat").exists() => {
+            Self::Throttle | Self::Overload if !Path::new("/proc/self/stat").exists() => {
                 Some("needs /proc, to measure processor time")
             }
             Self::Cpu => cgroup::missing_for_cpu(),
@@ -530,6 +533,7 @@ async fn inject(kind: FaultKind, testbed: &Arc<Testbed>, clients: &Arc<Clients>,
         FaultKind::Cpu => cgroup::limit_cpu(testbed, fault, dice).await,
         FaultKind::Throttle => throttle::throttle(testbed, fault, dice).await,
         FaultKind::Flood => flood::flood(testbed, fault, clients).await,
+        FaultKind::Overload => flood::overload(testbed, fault, clients).await,
         FaultKind::Oom => cgroup::limit_memory(testbed, fault, dice).await,
         FaultKind::DiskFull => disk::fill(testbed, fault, dice).await,
         FaultKind::FsyncError => disk::fail_sync(testbed, fault, dice).await,

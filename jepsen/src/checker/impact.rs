@@ -72,7 +72,7 @@ fn impact_of(kind: FaultKind) -> (Reach, Process) {
         | F::Clocks | F::HangingStderr => (Reach::Nothing, Process::Lives),
         F::KillWorker | F::KillHost | F::KillGuest | F::PauseWorker | F::CutWorkers | F::MixedWorkers
         | F::RolledBackWorker => (Reach::Workers, Process::Lives),
-        F::Throttle | F::Flood => (Reach::Speed, Process::Lives),
+        F::Throttle | F::Flood | F::Overload => (Reach::Speed, Process::Lives),
         F::CutClients => (Reach::Clients, Process::Lives),
         F::Transfer => (Reach::Handover, Process::Lives),
         F::KillLeader | F::KillQuick | F::Kill | F::Stop | F::Vanish | F::Wipe | F::Bitrot | F::Failpoint

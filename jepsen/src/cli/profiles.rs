@@ -362,7 +362,7 @@ mod tests {
                 );
             }
         }
-        assert!(groups.len() < 190, "{} runs", groups.len());
+        assert!(groups.len() < 200, "{} runs", groups.len());
     }
 
     #[test]

@@ -63,6 +63,17 @@ pub(super) async fn throttle(testbed: &Arc<Testbed>, fault: &Injection, dice: &m
     fault.record(&targets, Healed, &note);
 }
 
+/// Gives all nodes the smallest quota, as a part of another fault.
+pub(super) async fn throttle_nodes(testbed: &Arc<Testbed>, duration: Duration) {
+    let (testbed, end) = (Arc::clone(testbed), Instant::now() + duration);
+    let threads = tokio::task::spawn_blocking(move || {
+        let members = testbed.members();
+        let names: Vec<String> = members.iter().map(|member| member.name.clone()).collect();
+        Throttle::new(Duration::from_millis(NODE_QUOTAS_MS[0])).limit_all(&testbed, &names, end);
+    });
+    threads.await.expect("the threads do not panic");
+}
+
 /// One node, all nodes, all workers, or everything.
 fn choose_targets(testbed: &Testbed, dice: &mut Dice) -> Vec<String> {
     let (members, workers) = (testbed.members(), testbed.workers());
