@@ -184,6 +184,30 @@ test('more runs move than one request lists or moves', async ({ page }) => {
   expect(await count('version=1')).toBe(0);
 });
 
+test('a paused workflow keeps its starts until it is resumed', async ({ page }) => {
+  await open(page);
+  await button(page, 'Pause workflow').click();
+  await expect(page.locator('.summary')).toContainText('Paused · ');
+  await shop.start('kept', { review: false });
+  await page.goto(`${shop.api}/runs/kept`);
+  await expect(page.getByText('workflow checkout has been paused').first()).toBeVisible();
+  await open(page);
+  await button(page, 'Resume workflow').click();
+  await shop.expectStatus('kept', 'completed');
+});
+
+test('many schedules have pages, and can be found by the beginning of their names', async ({ page }) => {
+  for (let number = 100; number <= 200; number++) {
+    await call(shop.api, '/schedules', { name: `bill-${number}`, workflow: 'checkout', every: '1000d' });
+  }
+  await page.goto(`${shop.api}/schedules`);
+  await page.getByRole('link', { name: 'Next schedules' }).click();
+  await expect(page.locator('tbody tr')).toHaveText([/bill-200/]);
+  await page.getByLabel('Name begins with').fill('bill-15');
+  await page.getByLabel('Name begins with').press('Enter');
+  await expect(page.locator('tbody tr')).toHaveCount(10);
+});
+
 test('an operator sees the versions, but nothing that changes them', async ({ page }) => {
   const [admin, operator] = ['5a', '7b'].map((part) => `hf_${part.repeat(32)}`);
   await call(shop.api, '/keys', { name: 'ada', role: 'admin', key: admin });
@@ -196,5 +220,5 @@ test('an operator sees the versions, but nothing that changes them', async ({ pa
   await page.getByLabel('API key').fill(operator ?? '');
   await button(page, 'Sign in').click();
   await expect(page.getByRole('table', { name: 'Versions' })).toBeVisible();
-  await expect(page.getByRole('main').getByRole('button')).toHaveCount(0);
+  await expect(page.getByRole('main').getByRole('button')).toHaveText(['Pause workflow']);
 });

@@ -1321,6 +1321,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/workflows/{name}/pause": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Pause a workflow. Starts are kept, and its runs get workers only for undos. */
+        post: operations["pause_workflow"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/workflows/{name}/ramp": {
         parameters: {
             query?: never;
@@ -1332,6 +1349,23 @@ export interface paths {
         /** Start a share of the new runs with another version. Setting the current version ends this. */
         put: operations["set_ramp"];
         post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/workflows/{name}/resume": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Resume a paused workflow. */
+        post: operations["resume_workflow"];
         delete?: never;
         options?: never;
         head?: never;
@@ -2969,6 +3003,11 @@ export interface components {
             /** @description Shown with the schedule. */
             reason?: string | null;
         };
+        /** @description A workflow that was paused or resumed. */
+        PauseSet: {
+            name: string;
+            paused: boolean;
+        };
         /** @description A request that has no outcome yet. */
         PendingRequest: {
             id: string;
@@ -3722,8 +3761,10 @@ export interface components {
             /** @description Time zone of `cron` or `from`, such as `Europe/Berlin`. Defaults to UTC. */
             zone?: string | null;
         };
-        /** @description All schedules. */
+        /** @description Schedules in the order of their names. */
         Schedules: {
+            /** @description Send it in the next request. `null` on the last page. */
+            next_page_token: string | null;
             schedules: components["schemas"]["Schedule"][];
         };
         /** @description How many of the runs have ended within one second. */
@@ -4226,7 +4267,7 @@ export interface components {
          * @description What a warning is about. Later releases may add kinds.
          * @enum {string}
          */
-        WarningKind: "no_quorum" | "node_down" | "replica_stopped" | "joining_node_silent" | "disk_full" | "backup_failing" | "log_held" | "cluster_clock" | "node_clock" | "timings" | "site_majority" | "no_site" | "preferred_site" | "no_worker" | "level_held" | "no_backup" | "no_leader" | "node_slow" | "replicas_disagree" | "follower_lags" | "leader_changes" | "slow_sync" | "log_lines_dropped" | "certificate_expires" | "key_expires" | "backup_old" | "leader_outside_site" | "worker_trouble";
+        WarningKind: "no_quorum" | "node_down" | "replica_stopped" | "joining_node_silent" | "disk_full" | "backup_failing" | "log_held" | "cluster_clock" | "node_clock" | "timings" | "site_majority" | "no_site" | "preferred_site" | "no_worker" | "level_held" | "no_backup" | "no_leader" | "node_slow" | "replicas_disagree" | "follower_lags" | "leader_changes" | "slow_sync" | "log_lines_dropped" | "certificate_expires" | "key_expires" | "backup_old" | "leader_outside_site" | "worker_trouble" | "overloaded" | "workflow_multiplies";
         /** @description The result of withdrawing the queued requests with one name. */
         WithdrawnRequests: {
             /**
@@ -4256,6 +4297,8 @@ export interface components {
             failed_attempts: string | null;
             /** @description Whether its attempts keep failing, while those of another worker for the same work do not. It gets less work. */
             failing: boolean;
+            /** @description Steps at which its attempts keep failing, while those of another worker do not. It is avoided for them. */
+            failing_steps: string[];
             /** @description ID of the node that forwards the stream of the worker to the leader. `null` if there is none, or if the leader has a release before 0.4.0. */
             forwarded_by: string | null;
             /**
@@ -4325,6 +4368,8 @@ export interface components {
             name: string;
             /** Format: u-int32 */
             partition: number;
+            /** @description Since when its runs get workers only for undos. `null` unless it is paused. */
+            paused_since: string | null;
             ramp: components["schemas"]["Ramp"] | null;
             versions: components["schemas"]["Version"][];
         };
@@ -7050,6 +7095,14 @@ export interface operations {
     list_schedules: {
         parameters: {
             query?: {
+                /** @description Only schedules whose names begin with this text. */
+                prefix?: string;
+                /** @description Only schedules that should have started a run. */
+                overdue?: boolean;
+                /** @description Maximum number of schedules, at most 1,000. Without it, the response has all of them. */
+                page_size?: number;
+                /** @description `next_page_token` of the previous response. */
+                page_token?: string;
                 /** @description Return the data of this node, even if it may be out of date. */
                 stale?: boolean;
                 /** @description Return data at least as recent as this position, which is the `x-holdfast-position` header of an earlier response. */
@@ -7061,7 +7114,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description All schedules. */
+            /** @description Schedules in the order of their names. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -7984,6 +8037,39 @@ export interface operations {
             };
         };
     };
+    pause_workflow: {
+        parameters: {
+            query?: never;
+            header?: {
+                "Idempotency-Key"?: string | null;
+            };
+            path: {
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description A workflow that was paused or resumed. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PauseSet"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     set_ramp: {
         parameters: {
             query?: never;
@@ -8008,6 +8094,39 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["RampSet"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    resume_workflow: {
+        parameters: {
+            query?: never;
+            header?: {
+                "Idempotency-Key"?: string | null;
+            };
+            path: {
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description A workflow that was paused or resumed. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PauseSet"];
                 };
             };
             /** @description The request failed */

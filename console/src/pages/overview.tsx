@@ -46,6 +46,7 @@ import '../style/causes.css';
 const runsShown = () => (isPhone.value ? 3 : 6);
 /** During an upgrade, the page may switch to a node that does not count retrying runs. */
 const UNKNOWN = { count: 0, exact: false };
+const OVERDUE_SCHEDULES_MAX = 100;
 const SCHEDULES_INTERVAL_MS = 15_000;
 
 export function OverviewPage() {
@@ -140,7 +141,11 @@ function RecentFailures() {
 
 /** A line for each schedule that starts no runs, for each workflow whose runs all fail, and for each one that no worker has. */
 function useFailureItems({ failing_workflows, missing_workflows = [] }: Overview) {
-  const schedules = useRead('/schedules', {}, { everyMs: SCHEDULES_INTERVAL_MS });
+  const schedules = useRead(
+    '/schedules',
+    { overdue: true, page_size: OVERDUE_SCHEDULES_MAX },
+    { everyMs: SCHEDULES_INTERVAL_MS },
+  );
   const overdue = schedules.data?.schedules.filter((schedule) => isOverdue(schedule, Date.now())) ?? [];
   return [
     ...overdue.map(({ name, blocking_run, overdue_since }) => (

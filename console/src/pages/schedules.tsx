@@ -1,19 +1,24 @@
 /** Schedules with their next times, and a dialog that creates one. */
 
+import { useLocation } from 'preact-iso/router';
 import { SCHEDULES } from '../api/refresh';
 import { permits } from '../api/session';
 import type { Schedule } from '../api/types';
 import { useRead } from '../api/use-read';
 import { Badge } from '../components/badge';
 import { DialogButton } from '../components/dialog';
+import { TextField } from '../components/fields';
 import { Loaded } from '../components/loaded';
 import { PageHeader } from '../components/page-header';
 import { AddScheduleDialog } from '../components/schedule-dialogs';
 import { type Column, numberColumn, Table } from '../components/table';
 import { Until } from '../components/time';
 import { formatNumber, joined, plural } from '../lib/format/text';
+import { href, pathWith } from '../lib/links/base-path';
 import { runsHref } from '../lib/lists/filters';
 import { scheduleHref, timesOf } from '../lib/schedules/schedules';
+
+const PAGE_SIZE = 100;
 
 const COLUMNS: Column<Schedule>[] = [
   { name: 'Status', cell: (schedule) => <ScheduleStatus schedule={schedule} /> },
@@ -32,10 +37,23 @@ const COLUMNS: Column<Schedule>[] = [
 ];
 
 export function SchedulesPage() {
-  const schedules = useRead('/schedules', {}, SCHEDULES);
+  const { query, route } = useLocation();
+  const { prefix, page } = query;
+  const schedules = useRead('/schedules', { prefix, page_size: PAGE_SIZE, page_token: page }, SCHEDULES);
+  const next = schedules.data?.next_page_token;
+  const isPart = !!(prefix || page || next);
   return (
     <>
-      <PageHeader title="Schedules">{schedules.data && summaryOf(schedules.data.schedules)}</PageHeader>
+      <PageHeader title="Schedules">
+        {schedules.data && summaryOf(schedules.data.schedules, isPart)}
+      </PageHeader>
+      {isPart && (
+        <TextField
+          label="Name begins with"
+          value={prefix ?? ''}
+          onChange={(event) => route(listHref(event.currentTarget.value.trim() || undefined))}
+        />
+      )}
       <section class="sheet">
         <Loaded reading={schedules} what="schedules">
           {({ schedules }) => (
@@ -44,11 +62,17 @@ export function SchedulesPage() {
               columns={COLUMNS}
               rows={schedules}
               keyOf={(schedule) => schedule.name}
-              empty="No schedules. A schedule starts runs at certain times."
+              empty={isPart ? 'No such schedules.' : 'No schedules. A schedule starts runs at certain times.'}
             />
           )}
         </Loaded>
       </section>
+      {(page || next) && (
+        <p class="more run-facts">
+          {page && <a href={listHref(prefix)}>First schedules</a>}
+          {next && <a href={listHref(prefix, next)}>Next schedules</a>}
+        </p>
+      )}
       {permits('operator') && (
         <p class="more">
           <DialogButton dialog={<AddScheduleDialog />}>Add schedule…</DialogButton>
@@ -58,9 +82,16 @@ export function SchedulesPage() {
   );
 }
 
-function summaryOf(schedules: Schedule[]): string {
+function listHref(prefix?: string, page?: string): string {
+  return href(pathWith('/schedules', { prefix, page }));
+}
+
+function summaryOf(schedules: Schedule[], isPart: boolean): string {
   const paused = schedules.filter((schedule) => schedule.paused).length;
-  return joined([plural(schedules.length, 'schedule'), paused > 0 && `${formatNumber(paused)} paused`]);
+  return joined([
+    `${isPart ? 'Showing ' : ''}${plural(schedules.length, 'schedule')}`,
+    paused > 0 && `${formatNumber(paused)} paused`,
+  ]);
 }
 
 export function ScheduleStatus({ schedule: { paused } }: { schedule: Schedule }) {

@@ -4,11 +4,12 @@ import { permits } from '../api/session';
 import { useRead } from '../api/use-read';
 import { DetailHead, DetailPage } from '../components/detail';
 import { describeShares, openRunsOf, overPartitions } from '../lib/cluster/versions';
-import { plural } from '../lib/format/text';
+import { joined, plural } from '../lib/format/text';
 import { href } from '../lib/links/base-path';
 import { startHref } from '../lib/links/start-link';
 import { runsHref } from '../lib/lists/filters';
 import { OpenRuns } from '../workflow/open-runs';
+import { PauseButton } from '../workflow/pause';
 import { Quarantine } from '../workflow/quarantine';
 import { Ramp } from '../workflow/ramp';
 import { Versions } from '../workflow/versions';
@@ -23,7 +24,10 @@ export function WorkflowPage() {
     <DetailPage
       key={name}
       id={name}
-      summary={data && `${describeShares(data)} · ${plural(openRunsOf(data), 'open run')}`}
+      summary={
+        data &&
+        joined([!!data.paused_since && 'Paused', describeShares(data), plural(openRunsOf(data), 'open run')])
+      }
       reading={{ ...reading, data }}
       list={{ path: '/workflows', name: 'Workflows' }}
       alternative={<a href={href('/workflows')}>All workflows</a>}
@@ -33,7 +37,12 @@ export function WorkflowPage() {
           <DetailHead
             workflow={workflow.name}
             facts={<a href={runsHref({ workflow: name })}>All runs</a>}
-            actions={<a href={startHref({ workflow: name })}>Start a run</a>}
+            actions={
+              <>
+                <a href={startHref({ workflow: name })}>Start a run</a>
+                {permits('operator') && <PauseButton workflow={workflow} />}
+              </>
+            }
           />
           <Quarantine workflow={workflow} />
           <Versions workflow={workflow} />

@@ -50,6 +50,8 @@ function summaryOf(workflows: Workflow[]): string {
   const stranded = versionsOf(workflows).filter((version) => version.stranded);
   const names = [...new Set(stranded.map(({ name, version }) => `${name}@v${version}`))];
   if (names.length) return `${listOf(names)}: open runs but no worker`;
+  const paused = new Set(workflows.filter((workflow) => workflow.paused_since).map(({ name }) => name));
+  if (paused.size) return `${listOf([...paused])}: paused`;
   const count = new Set(workflows.map((workflow) => workflow.name)).size;
   return `${plural(count, 'workflow')} · every version with open runs has a worker`;
 }

@@ -37,7 +37,14 @@ export function overPartitions(parts: Workflow[]): Workflow | undefined {
       stranded: part.stranded || !!known?.stranded,
     });
   }
-  return parts[0] && { ...parts[0], versions: [...versions.values()].sort((a, b) => b.version - a.version) };
+  const paused_since = parts.find((part) => part.paused_since)?.paused_since ?? null;
+  return (
+    parts[0] && {
+      ...parts[0],
+      paused_since,
+      versions: [...versions.values()].sort((a, b) => b.version - a.version),
+    }
+  );
 }
 
 export function workflowHref(name: string): string {
