@@ -44,7 +44,10 @@ use holdfast_scheduler::{
     values::run::Run,
 };
 
-pub use self::messages::{Heartbeat, Inbox, ToLeader};
+pub use self::{
+    awake_clock::ApiPulse,
+    messages::{Heartbeat, Inbox, ToLeader},
+};
 use self::{
     awake_clock::AwakeClock, dispatch::Offer, limit_waiters::SearchResult,
     open_run_check::OpenRunCheck, requested_journals::RequestedJournals,
@@ -95,6 +98,8 @@ pub struct NodeContext {
     pub clock: Arc<dyn Clock>,
     /// Schedules start no runs while it is nearly full. `None` in simulations whose disks never become full.
     pub disk: Option<Arc<Disk>>,
+    /// `None` in simulations, where the API has no threads of its own.
+    pub api_pulse: Option<Arc<ApiPulse>>,
 }
 
 pub struct LeaderTask {
@@ -329,7 +334,10 @@ impl LeaderTask {
 
     /// The time by which `core` ends leases.
     fn awake_ms(&mut self) -> u64 {
-        self.awake_clock.read(self.node.clock.mono_ms())
+        let mono_ms = self.node.clock.mono_ms();
+        let api_pulse = self.node.api_pulse.as_ref();
+        self.awake_clock
+            .read(mono_ms, api_pulse.map_or(mono_ms, |pulse| pulse.last_ms()))
     }
 
     fn now(&self) -> Timestamp {

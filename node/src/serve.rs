@@ -75,7 +75,7 @@ use crate::{
     backup::{jobs::Backups, schedule},
     diagnostics::{logs, spans},
     events::Events,
-    leader::NodeContext,
+    leader::{ApiPulse, NodeContext},
     machine::{Engine, tap::Tap},
     metrics::{counters, recorder},
     partitions::{
@@ -353,7 +353,8 @@ impl Node {
         clock: &Arc<dyn Clock>,
         stopped: &watch::Receiver<bool>,
     ) -> Result<(), ServeError> {
-        let context = Arc::new(self.context(settings, Arc::clone(clock)));
+        let api_pulse = self.spawn_api_pulse(clock, stopped);
+        let context = Arc::new(self.context(settings, Arc::clone(clock), api_pulse));
         self.spawn(earlier_term::follow(
             Arc::clone(&context),
             Arc::clone(&self.partitions),
@@ -373,7 +374,12 @@ impl Node {
         Ok(())
     }
 
-    fn context(&self, settings: &Settings, clock: Arc<dyn Clock>) -> NodeContext {
+    fn context(
+        &self,
+        settings: &Settings,
+        clock: Arc<dyn Clock>,
+        api_pulse: Arc<ApiPulse>,
+    ) -> NodeContext {
         NodeContext {
             node: NodeId(settings.node),
             incarnation: Name::from_stored(&self.groups.this().incarnation.to_string()),
@@ -386,7 +392,24 @@ impl Node {
             settings: cluster::announced_values(settings, self.addresses.api),
             clock,
             disk: Some(Arc::clone(&self.api.disk)),
+            api_pulse: Some(api_pulse),
         }
+    }
+
+    fn spawn_api_pulse(
+        &self,
+        clock: &Arc<dyn Clock>,
+        stopped: &watch::Receiver<bool>,
+    ) -> Arc<ApiPulse> {
+        let pulse = Arc::new(ApiPulse::default());
+        let (beating, clock, mut stop) = (Arc::clone(&pulse), Arc::clone(clock), stopped.clone());
+        self.spawn(async move {
+            tokio::select! {
+                () = beating.beat(&*clock) => {}
+                () = crate::stop::stopped(&mut stop) => {}
+            }
+        });
+        pulse
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {

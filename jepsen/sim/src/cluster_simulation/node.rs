@@ -302,6 +302,7 @@ async fn open(
             election_lease_ms: u64::try_from(election_lease.as_millis()).unwrap_or(u64::MAX),
         },
         earlier_term: EarlierTerm::default(),
+        api_pulse: None,
         settings: RETENTION_SETTINGS
             .map(|name| (name.to_owned(), RETENTION.to_owned()))
             .into(),

@@ -70,7 +70,7 @@ impl TestNode {
         self.node.is_some()
     }
 
-    /// Blocks the threads of the API and of the leader tasks for this long. Consensus continues.
+    /// Blocks the threads of the API for this long. Consensus and the leader tasks continue.
     pub fn stall(&self, duration: Duration) {
         // The tasks wait for each other, so that each blocks a thread of its own.
         let all = std::sync::Arc::new(std::sync::Barrier::new(THREADS + 1));
