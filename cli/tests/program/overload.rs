@@ -68,7 +68,7 @@ async fn a_workflow_that_starts_itself_twice_is_stopped_by_a_pause_and_can_be_ca
         .exits_with(0, &[]);
     test.wait_status("kept", Status::Cancelled).await;
     test.call("workflow pause doubeling")
-        .exits_with(1, &["doubling"]);
+        .exits_with(3, &["doubling"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -46,6 +46,12 @@ spec:
           labels: { severity: warning }
           annotations:
             summary: "Partition {{ $labels.group }} gets more starts, signals and requests than it can commit, and refuses some"
+        - alert: HoldfastWorkflowMultiplies
+          expr: max by (group) (holdfast_workflows_multiplying) > 0
+          for: 1m
+          labels: { severity: warning }
+          annotations:
+            summary: "The open runs of a workflow keep multiplying in partition {{ $labels.group }}; `holdfast cluster status` names it"
         - alert: HoldfastLogLinesDropped
           expr: increase(holdfast_log_lines_dropped_total[10m]) > 0
           labels: { severity: warning }

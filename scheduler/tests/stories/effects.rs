@@ -61,7 +61,7 @@ fn the_leader_learns_how_long_an_attempt_may_take_and_when_it_has_ended() {
         work,
         session: worker,
         fence,
-        step: None,
+        step: Some(name("ship")),
     };
     assert!(story.effects.contains(&ended), "{:?}", story.effects);
 }

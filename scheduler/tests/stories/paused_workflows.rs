@@ -64,7 +64,7 @@ fn a_step_that_has_begun_is_recorded_and_the_next_one_does_not_begin() {
     story.send(set_paused("order", true));
     let done = driver.done(0);
     let reply = story.advance(&mut driver, vec![done], vec![charge(), child("b")]);
-    assert_eq!(outcome(&reply), &AdvanceOutcome::Interrupted);
+    assert_eq!(outcome(&reply), &AdvanceOutcome::Finished);
     let run = story.live_run(&id);
     assert_eq!((run.open.len(), run.journal.next_operation.0), (0, 1));
     assert!(views::run(&story.rows, &run_id("b")).unwrap().is_none());

@@ -405,8 +405,10 @@ fn a_cluster_has_a_maximum_number_of_schedules() {
         (levels::RELEASE_0_5_0, bounds::FEW_SCHEDULES_MAX),
         (levels::NEWEST, bounds::SCHEDULES_MAX),
     ] {
-        let (mut story, _) = scheduled(Overlap::Skip);
-        story.level = level;
+        let mut story = Story::with_level(level);
+        story.worker("w1");
+        let first = Box::new(new_schedule(Overlap::Skip));
+        change(&mut story, ScheduleChange::Create(first));
         let mut other = schedule(&story);
         for number in 2..count_max {
             other.spec.start.run = run_id(&format!("other-{number}"));

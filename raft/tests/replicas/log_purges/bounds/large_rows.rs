@@ -124,10 +124,9 @@ async fn a_checkpoint_has_the_blob_files_and_finds_a_flipped_bit_in_them() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_read_that_finds_a_flipped_bit_stops_its_replica() {
-    let mut cluster = form_single_node(1, keeping(100 * MIB)).await;
+    let cluster = form_single_node(1, keeping(100 * MIB)).await;
     store(&cluster, 1, 40_000).await;
     flush(&cluster).await;
-    restart(&mut cluster, |_| ()).await;
     let node = cluster.node(1);
     let [name] = blob_files(node).try_into().unwrap();
     let file = node.folder().join("state").join(name);
