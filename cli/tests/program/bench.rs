@@ -242,3 +242,11 @@ fn an_overload_is_measured_with_what_it_does_to_a_bystander() {
         assert!(number(measured, figure) > 0.0, "{measured}");
     }
 }
+
+#[test]
+fn another_program_can_offer_the_overload() {
+    let sender = env!("CARGO_BIN_EXE_holdfast");
+    let options = ["overload", "--sender", sender, "--times", "1", "--cpu", "0"];
+    let measured = &bench_for(&options, "1", "1")[0];
+    assert!(number(measured, "/completed_per_s") > 0.0, "{measured}");
+}

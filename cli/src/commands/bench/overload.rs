@@ -4,8 +4,9 @@
 
 mod bystander;
 mod load;
+mod sender;
 
-use std::time::Duration;
+use std::{path::PathBuf, time::Duration};
 
 use holdfast::{Client, wire};
 use holdfast_local::cgroup::{Group, Limit};
@@ -45,6 +46,9 @@ pub struct Overload {
         value_name = "KIND"
     )]
     load: Vec<Kind>,
+    /// Let this `holdfast` offer the starts, such as that of an earlier release
+    #[arg(long, value_name = "PROGRAM", conflicts_with = "load")]
+    sender: Option<PathBuf>,
     /// Multiples of the best rate that are offered, separated by commas
     #[arg(long, value_delimiter = ',', default_value = "1,3,10", value_parser = clap::value_parser!(u32).range(1..=100))]
     times: Vec<u32>,
@@ -73,6 +77,7 @@ struct Report {
 impl Overload {
     pub async fn measure(&self, bench: &Bench, format: Format) -> Result<(), Failure> {
         let kinds = match &self.load[..] {
+            [] if self.sender.is_some() => &[Kind::Starts],
             [] => clap::ValueEnum::value_variants(),
             chosen => chosen,
         };
@@ -87,7 +92,13 @@ impl Overload {
                 let progress = Progress::spinner(&format!("offering {times} times as much"));
                 let name = format!("overload {kind} x{times}");
                 let overload = async |local: &Local, load: &Load| {
-                    let offer = load.offer(best * f64::from(times), bench.duration());
+                    let (rate, duration) = (best * f64::from(times), bench.duration());
+                    let offer = async {
+                        match &self.sender {
+                            Some(program) => sender::offer(program, local, rate, duration).await,
+                            None => Ok(load.offer(rate, duration).await),
+                        }
+                    };
                     watch(local, name, best, offer).await
                 };
                 let report = self.with_cluster(bench, format, kind, overload).await?;
@@ -141,7 +152,7 @@ async fn watch(
     local: &Local,
     name: String,
     best_per_s: f64,
-    offer: impl Future<Output = load::Outcome>,
+    offer: impl Future<Output = Result<load::Outcome, Failure>>,
 ) -> Result<Report, Failure> {
     let client = Client::connect(&local.cluster.endpoints()).await?;
     let bystander = Bystander::start(local.cluster.endpoints()).await?;
@@ -158,6 +169,7 @@ async fn watch(
         watched = bystander.during(offer) => watched?,
         never = watch_memory => never,
     };
+    let outcome = outcome?;
     tokio::time::sleep(RECOVERY).await;
     let (afterwards, ()) = bystander.during(tokio::time::sleep(CALM)).await?;
     let pages = local.metrics().await?;
