@@ -196,7 +196,7 @@ def test_a_start_with_another_value_is_still_a_conflict(other: Meeting, holdfast
     holdfast.serve(collect)
     holdfast.start(COLLECT, "run", loads(encode_as_released(Meeting(at=BERLIN))))
     with pytest.raises(hf.ClientError) as refused:
-        holdfast.start(hf.Workflow[Meeting | CancelledMeeting, Any]("collect"), "run", other)
+        holdfast.start(hf.Workflow[Meeting | type(other), Any]("collect"), "run", other)
     assert (refused.value.kind, warnings_in(caplog)) == ("id_conflict", "")
 
 

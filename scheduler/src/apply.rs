@@ -131,9 +131,7 @@ fn apply_client_command<R: Rows>(
         ClientCommand::SendRequest(send) => on_run(context, &send.run, send, request::send),
         ClientCommand::WithdrawRequest(sent) => on_run(context, &sent.run, sent, request::withdraw),
         ClientCommand::Emit(emit) => on_run(context, &emit.run, emit, emit::apply),
-        ClientCommand::AnswerWait(answer) => {
-            on_run(context, &answer.run, answer, answer_wait::apply)
-        }
+        ClientCommand::AnswerWait(wait) => on_run(context, &wait.run, wait, answer_wait::apply),
         ClientCommand::ChangeRun(action, change) => on_run_once(
             context,
             command,
@@ -171,9 +169,7 @@ fn apply_client_command<R: Rows>(
         ClientCommand::CompleteStep(step) => {
             on_run_once(context, command, &step.run, step, complete_step::apply)
         }
-        ClientCommand::SetSetting(setting) => {
-            on_cluster(context, command, setting, set_setting::apply)
-        }
+        ClientCommand::SetSetting(set) => on_cluster(context, command, set, set_setting::apply),
         ClientCommand::RampVersion(ramp) => on_cluster(context, command, ramp, ramp_version::apply),
         ClientCommand::PauseWorkflow(pause) => {
             on_cluster(context, command, pause, pause_workflow::apply)

@@ -150,7 +150,7 @@ pub struct NewNode {
     /// API address of the new node; the node reports it if omitted
     #[arg(long, default_value = "", hide_default_value = true, value_parser = parse::api_address)]
     api: String,
-    /// Maximum time for the node to catch up [default: while it makes progress]
+    /// Maximum time for the node to catch up; the default runs only without progress [default: 10m]
     #[arg(long, value_parser = parse::time_limit)]
     timeout: Option<Duration>,
 }

@@ -72,6 +72,7 @@ async fn a_limit_that_nothing_declares_gets_one_warning() {
     run.result().await.unwrap_err();
     let mut lines = logs::lines_of("");
     lines.retain(|line| line.contains("step reserve names limit"));
+    lines.sort(); // The worker looks each name up in a task of its own.
     let expected = [
         "step reserve names limit ERP, which nothing declares, so it admits every step; did you mean erp?",
         "step reserve names limit car:a, which nothing declares, so it admits every step; add it to the limits of this worker",

@@ -1,6 +1,6 @@
-//! The faults `flood` and `overload`: one tenant starts runs as fast as the cluster accepts them, and each of them has to
-//! complete. In `overload` the callers are many more than the nodes can serve.
+//! The faults `flood` and `overload`: one tenant starts runs as fast as it can, and each of them has to complete.
 //!
+//! In `overload` the callers are many more than the nodes can serve.
 //! The starts are recorded like those of the load, so all invariants apply to these runs.
 
 use std::sync::Arc;

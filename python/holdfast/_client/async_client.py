@@ -965,7 +965,7 @@ class AsyncEntity(AsyncRun[None], Generic[State]):
             input: Its input, of up to 256 KiB.
             id: The ID of the request, by default a random one. A repeat with the same ID is not handled again, and
                 gets the first outcome. The option `remember_ids` of the entity says for how long.
-            timeout: How long to wait for the reply. None means no limit. The request itself is not affected.
+            timeout: How long to wait, by default 30 seconds. None means no limit. The request is not affected.
 
         Raises:
             RequestRefused: The request was refused, and the state is as before.

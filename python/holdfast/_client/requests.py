@@ -49,7 +49,7 @@ class RequestMethods:
             id: The ID of the request. A repeat with the same ID within 24 hours is not handled again, and gets the
                 first outcome. The default is the idempotency key that was passed to `Client.run`, or else a random ID.
                 A workflow sends requests with `Cx.request`.
-            timeout: How long to wait for the reply. None means no limit. The request itself is not affected.
+            timeout: How long to wait, by default 30 seconds. None means no limit. The request is not affected.
 
         Raises:
             RequestRefused: The workflow has refused the request.
@@ -165,7 +165,7 @@ class SentRequest(Generic[Out]):
         """Waits for the reply, and returns it.
 
         Args:
-            timeout: How long to wait. None means no limit. The request itself is not affected.
+            timeout: How long to wait, by default 30 seconds. None means no limit. The request is not affected.
 
         Raises:
             RequestPending: The timeout has passed. The request may still be handled.
@@ -200,7 +200,9 @@ class SentRequest(Generic[Out]):
 
     def _send(self, *, wait: bool, timeout_ms: int | None) -> Any:
         assert self._fields, "only a handle that was made from an ID lacks the input"
-        request: wire.NewRequest = {**self._fields, "id": self.id, "wait": wait, "timeout_ms": timeout_ms}
+        request: wire.NewRequest = {**self._fields, "id": self.id, "wait": wait}
+        if timeout_ms is not None:
+            request["timeout_ms"] = timeout_ms
         return self._ask_for_outcome({"request": request})
 
     def _ask_for_outcome(self, call: wire.ClientCall) -> Any:

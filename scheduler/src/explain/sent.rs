@@ -1,5 +1,4 @@
-//! Names the run whose reply a run waits for, finds runs that wait for each other, and counts the
-//! requests that wait for their receivers.
+//! Explains sent requests: whose reply a run waits for, which runs wait for each other, and backlogs.
 
 use std::collections::{BTreeSet, VecDeque};
 

@@ -1,4 +1,4 @@
-//! `Registry`: the workers, the paused workflows and the names of the schedules, so that no command has to read all of their rows.
+//! `Registry`: the workers, the paused workflows and the names of the schedules, which no command has to scan for.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

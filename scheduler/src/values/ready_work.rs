@@ -16,6 +16,10 @@ pub struct ReadyWork {
 
 /// What the runs of a backlog have in common, and share in memory. Undos sort last, and the highest priority before them.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "work can have any of these together"
+)]
 pub struct WorkClass {
     pub is_undo: bool,
     pub priority: Priority,

@@ -1,4 +1,4 @@
-//! `Lanes`: keeps the requests of each sender to each run in their order. One of them has its turn, and the others wait.
+//! `Lanes`: keeps the requests of each sender to each run in their order, by letting them take turns.
 
 use std::{
     collections::{BTreeSet, HashMap, VecDeque},

@@ -124,6 +124,17 @@ macro_rules! check {
 /// otherwise block the test.
 const PROMISE_MAX: Duration = Duration::from_secs(60);
 
+async fn promises_of_schedules(api: &TestApi) {
+    check! { api:
+        schedules::a_schedule_shows_its_next_times_on_the_clock_of_its_zone
+        schedules::runs_of_a_schedule_can_be_started_by_hand
+        schedules::a_late_repeat_of_a_change_with_the_same_key_has_no_effect
+        schedules::an_update_changes_the_fields_that_it_has_and_its_late_repeat_nothing
+        schedules::a_wrong_schedule_is_refused_with_its_field
+        schedules::the_list_has_pages_and_can_be_narrowed_by_a_prefix
+    }
+}
+
 /// The promises that need a worker for the workflow `cart`.
 async fn promises_with_carts(api: &TestApi) {
     let _carts = Carts::serve(&api.cluster).await;
@@ -176,12 +187,9 @@ async fn the_http_api_keeps_its_promises() {
         cluster::limits_and_current_versions_can_be_set_and_read
         cluster::a_setting_without_a_value_is_refused_and_stays_as_it_is
         cluster::a_share_of_new_runs_gets_another_version_which_cannot_be_retired_then
-        schedules::a_schedule_shows_its_next_times_on_the_clock_of_its_zone
-        schedules::runs_of_a_schedule_can_be_started_by_hand
-        schedules::a_late_repeat_of_a_change_with_the_same_key_has_no_effect
-        schedules::an_update_changes_the_fields_that_it_has_and_its_late_repeat_nothing
-        schedules::a_wrong_schedule_is_refused_with_its_field
-        schedules::the_list_has_pages_and_can_be_narrowed_by_a_prefix
+    }
+    promises_of_schedules(&api).await;
+    check! { api:
         cluster::a_follower_lists_workers_with_their_leases
         cluster::a_worker_that_is_drained_gets_no_more_runs
         cluster::a_late_repeat_of_a_drain_does_not_stop_the_next_worker_of_that_name

@@ -75,6 +75,7 @@ impl Node {
         for session in sessions(rows) {
             let waiting = indexes.ready.work().iter().find(|(work, ready)| {
                 self.may_give(&session, &ready.class)
+                    && !ready.class.is_held_by(indexes.registry.paused_workflows())
                     && self.proposed_grants().all(|grant| grant.work != *work)
             });
             let Some((work, _)) = waiting else { continue };
