@@ -349,6 +349,12 @@ impl StepSpec {
             inherited_key: None,
         }
     }
+
+    /// Whether it is a request to this run whose sender waits for the outcome.
+    pub fn awaits_request_to(&self, run: &RunId) -> bool {
+        let request = self.request.as_ref();
+        request.is_some_and(|request| request.send_after.is_none() && request.run == *run)
+    }
 }
 
 /// A child run as workflow code describes it. The digest of its input is that of the operation.

@@ -138,6 +138,8 @@ impl Signature {
     /// `None` for an operation without effects outside of its run.
     pub fn of(operation: &Operation, run: &RunId) -> Option<Self> {
         let call = match &operation.kind {
+            // It is refused at once, so it must not take over the effect and the undo of another request.
+            OperationKind::Step(spec) if spec.awaits_request_to(run) => return None,
             OperationKind::Step(spec) => Self::of_step(spec, operation),
             OperationKind::Map(spec) => Self {
                 kind: SignatureKind::Map,

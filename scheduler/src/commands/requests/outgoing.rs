@@ -46,7 +46,7 @@ pub fn send_step<R: Rows>(
         return Ok(None);
     };
     let is_awaited = request.send_after.is_none();
-    if is_awaited && request.run == run.id {
+    if spec.awaits_request_to(&run.id) {
         run.open.remove(&operation);
         let why = "a run cannot wait for a request to itself; send it without waiting";
         return Ok(Some(Outcome::failed("REFUSED", why, 0)));
