@@ -446,7 +446,9 @@ fn keep_row(run: &mut ObservedRun, id: &RunId, row: &JournalRow) -> Result<(), V
         }
         let earlier = run.earlier_operations.remove(&number);
         let has_begun_undo = |earlier: &ObservedOperation| {
-            let is_unused = earlier.withdrawn_by.is_some_and(|by| by < run.kept_below);
+            // A loop keeps a failure that an earlier round has dealt with.
+            let is_unused = (earlier.outcome.is_some() && !earlier.is_done)
+                || earlier.withdrawn_by.is_some_and(|by| by < run.kept_below);
             earlier.undo_attempts > 0 && (earlier.needs_undo || !is_unused)
         };
         require!(
