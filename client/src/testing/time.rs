@@ -9,6 +9,7 @@ use holdfast_scheduler::{
     rows::TypedRows,
     schedules,
     time::Timestamp,
+    values::step::Step,
     views::{self, AnyRun},
 };
 
@@ -33,7 +34,20 @@ impl State {
     pub(super) fn is_any_worker_busy(&self) -> bool {
         self.is_worker_starting()
             || self.is_function_stopping()
-            || self.leases().any(|(fence, work)| !self.waits(fence, work))
+            || self
+                .leases()
+                .any(|(fence, work)| !self.waits(fence, work) && !self.has_lost_its_driver(work))
+    }
+
+    /// A quarantine stops the driver with its local steps. Their leases stay until a person acts.
+    fn has_lost_its_driver(&self, work: &Work) -> bool {
+        let Work::Step(id, operation) = work else {
+            return false;
+        };
+        let run = self.rows.run(id).expect(READABLE);
+        run.is_some_and(|run| {
+            run.driver.lease.is_none() && run.step(*operation).is_some_and(Step::is_local)
+        })
     }
 
     fn is_function_stopping(&self) -> bool {
