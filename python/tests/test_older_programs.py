@@ -195,8 +195,11 @@ class CancelledMeeting(Meeting):
 def test_a_start_with_another_value_is_still_a_conflict(other: Meeting, holdfast: Cluster, caplog: Log) -> None:
     holdfast.serve(collect)
     holdfast.start(COLLECT, "run", loads(encode_as_released(Meeting(at=BERLIN))))
+    workflow: Any = hf.Workflow[Meeting, Any]("collect")
+    if isinstance(other, CancelledMeeting):
+        workflow = hf.Workflow[Meeting | CancelledMeeting, Any]("collect")
     with pytest.raises(hf.ClientError) as refused:
-        holdfast.start(hf.Workflow[Meeting | type(other), Any]("collect"), "run", other)
+        holdfast.start(workflow, "run", other)
     assert (refused.value.kind, warnings_in(caplog)) == ("id_conflict", "")
 
 

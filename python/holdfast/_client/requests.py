@@ -200,7 +200,8 @@ class SentRequest(Generic[Out]):
 
     def _send(self, *, wait: bool, timeout_ms: int | None) -> Any:
         assert self._fields, "only a handle that was made from an ID lacks the input"
-        request: wire.NewRequest = {**self._fields, "id": self.id, "wait": wait}
+        name, input, to = self._fields["name"], self._fields["input"], self._fields["to"]
+        request: wire.NewRequest = {"name": name, "input": input, "to": to, "id": self.id, "wait": wait}
         if timeout_ms is not None:
             request["timeout_ms"] = timeout_ms
         return self._ask_for_outcome({"request": request})
