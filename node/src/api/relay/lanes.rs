@@ -52,6 +52,16 @@ struct Target {
     lanes: HashMap<RunId, VecDeque<Queued>>,
 }
 
+impl Target {
+    fn turn(&self, lane: Lane, ended: &mpsc::UnboundedSender<Lane>) -> Turn {
+        Turn {
+            lane,
+            sending: Arc::clone(&self.sending),
+            ended: ended.clone(),
+        }
+    }
+}
+
 pub(super) struct Lanes {
     targets: HashMap<RunId, Target>,
     ended: mpsc::UnboundedSender<Lane>,
@@ -92,15 +102,7 @@ impl Lanes {
             return None;
         }
         target.lanes.insert(lane.sender.clone(), VecDeque::new());
-        let (sending, ended) = (Arc::clone(&target.sending), self.ended.clone());
-        Some((
-            request,
-            Turn {
-                lane,
-                sending,
-                ended,
-            },
-        ))
+        Some((request, target.turn(lane, &self.ended)))
     }
 
     /// Returns the request that follows the turn which has ended.
@@ -114,16 +116,7 @@ impl Lanes {
             }
             return None;
         };
-        let (sending, ended) = (Arc::clone(&target.sending), self.ended.clone());
-        let lane = lane.clone();
-        Some((
-            request,
-            Turn {
-                lane,
-                sending,
-                ended,
-            },
-        ))
+        Some((request, target.turn(lane.clone(), &self.ended)))
     }
 
     fn count_delivered(&mut self, sender: &RunId) {
