@@ -120,6 +120,8 @@ def test_a_cancelled_task_withdraws_its_timer(holdfast: Cluster) -> None:
 def test_wait_and_as_completed_have_one_order_in_twenty_processes(node: Node) -> None:
     """temporalio/sdk-python#429"""
     program = node.write("""
+        from asyncio import as_completed
+
         @hf.step
         def echo(number: int) -> int:
             return number
@@ -130,7 +132,7 @@ def test_wait_and_as_completed_have_one_order_in_twenty_processes(node: Node) ->
                 return await cx.step(echo, number)
             done, _ = await asyncio.wait([asyncio.create_task(later(n)) for n in range(100)])
             order = await cx.step(echo, hash(tuple(task.result() for task in done)))
-            return [order] + [await next for next in asyncio.as_completed([later(n) for n in range(20)])]
+            return [order] + [await next for next in as_completed([later(n) for n in range(20)])]
 
         if len(sys.argv) > 1:
             import holdfast.testing

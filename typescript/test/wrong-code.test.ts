@@ -162,6 +162,19 @@ test("a test refuses clocks and random numbers", async (t) => {
   assert.deepEqual(dates, [true, true, true, 0]);
 });
 
+test("a function that reads an environment variable gets a warning, and a library does not", async (t) => {
+  const bench = await Bench.open(t);
+  const file = join(temporaryFolder(t), "node_modules", "library.js");
+  mkdirSync(join(file, ".."));
+  writeFileSync(file, "exports.region = () => { process.env.REGION = 1; return process.env.REGION; };");
+  t.after(() => delete process.env.REGION);
+  const [library, variables] = [createRequire(import.meta.url)(file), process.env];
+  assert.deepEqual([await bench.result(() => library.region()), bench.warnings], ["1", []]);
+  assert.equal(await bench.result(() => process.env.REGION), "1");
+  assertNames(bench.warnings.join(), "at PLACE it uses an environment variable", "bench.result(() => process.env");
+  assert.equal(process.env, variables);
+});
+
 test("a library may read clocks and load modules, and its other calls are named with the line of the program", async (t) => {
   const bench = await Bench.open(t);
   const folder = join(temporaryFolder(t), "node_modules", "library");

@@ -18,19 +18,20 @@ import threading
 import time
 import traceback
 import uuid
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from datetime import date
-from functools import cache, wraps
+from functools import cache
 from itertools import count
 from types import FrameType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from .._context import log, this_thread
 from .._inputs import T, Ts
-from .._places import place_of
+from .._places import is_in_program, place_of
 from .._values.hints import has_own_method
+from .as_completed import keep_order_in_as_completed
 
 if TYPE_CHECKING:
     from .function import Function
@@ -49,8 +50,9 @@ _PRINT = Finding("print", "replays repeat it, so use logging")
 _SLEEP = Finding("time.sleep", "use `await asyncio.sleep(…)`")
 _THREAD = Finding("a thread")
 _OPEN_CONNECTION = Finding("a connection", "replays repeat what it sends, so move it into a step")
-# These get only a warning, also in tests. A connection may carry metrics, or lead to a table that never changes.
-_TOLERATED = (_PRINT, _OPEN_CONNECTION)
+_ENVIRONMENT = Finding("an environment variable", "a replay on another worker may get another value, so read it in a step")
+# These get only a warning, also in tests. A connection may carry metrics, and a table or a variable may never change.
+_TOLERATED = (_PRINT, _OPEN_CONNECTION, _ENVIRONMENT)
 
 _FORBIDDEN_EVENTS = {
     **dict.fromkeys(["open", "os.listdir", "os.scandir", "os.remove", "os.rename", "os.mkdir"], "a file"),
@@ -225,6 +227,8 @@ def _finding_of(frame: FrameType, event: str, called: Any) -> Finding | None:
     code = frame.f_code
     if code.co_name in _QUERIES:
         return _OPEN_CONNECTION if _is_of_database(frame.f_locals.get("self")) else None
+    if code is _GET_VARIABLE_CODE:
+        return _ENVIRONMENT if _is_called_by_program(frame) else None
     if code is _SEED_CODE:
         return _CHANCE if frame.f_locals["a"] is None else None
     return _CHANCE if code is _UUID1_CODE else None
@@ -232,8 +236,10 @@ def _finding_of(frame: FrameType, event: str, called: Any) -> Finding | None:
 
 _SEED_CODE = random.Random.seed.__code__
 _UUID1_CODE = uuid.uuid1.__code__
+_GET_VARIABLE_CODE = os._Environ.__getitem__.__code__
 _QUERIES = frozenset({"execute", "executemany", "executescript"})
-_WATCHED_NAMES = _QUERIES | {_SEED_CODE.co_name, _UUID1_CODE.co_name}
+_WATCHED_NAMES = _QUERIES | {_SEED_CODE.co_name, _UUID1_CODE.co_name, _GET_VARIABLE_CODE.co_name}
+_MODULES_OF_ENVIRON = ("os", "collections.abc", "_collections_abc")
 _POSIX = sys.modules[os.name]
 
 
@@ -253,6 +259,12 @@ def _finding_of_builtin(caller: FrameType, called: Any) -> Finding | None:
     if (name in _QUERIES and _is_of_database(owner)) or (name in ("send", "sendall", "write") and _is_network(owner)):
         return _OPEN_CONNECTION
     return _PRINT if called is print else None
+
+
+def _is_called_by_program(frame: FrameType) -> bool:
+    """Libraries read their own settings from the environment, so only `os.getenv` and the like may be in between."""
+    callers = (caller for caller, _ in traceback.walk_stack(frame))
+    return is_in_program(next(one for one in callers if one.f_globals.get("__name__") not in _MODULES_OF_ENVIRON))
 
 
 def _is_of_database(owner: object) -> bool:
@@ -289,13 +301,4 @@ def may_vary(create: Callable[[], object]) -> bool:
 def install() -> None:
     """Changes the process once. Outside of workflows, everything works as before."""
     sys.addaudithook(_on_audit)
-    in_order_of_set = asyncio.as_completed
-
-    @wraps(in_order_of_set)
-    def as_completed(fs: Iterable[Any], *, timeout: float | None = None) -> Any:
-        if this_thread.function:
-            fs = [asyncio.ensure_future(awaitable) for awaitable in dict.fromkeys(fs)]
-        return in_order_of_set(fs, timeout=timeout)
-
-    as_completed.__module__ = "asyncio"  # where `pickle` finds it
-    vars(asyncio)["as_completed"] = as_completed
+    keep_order_in_as_completed()

@@ -4,6 +4,7 @@ import nodeModule from "node:module";
 import type { WorkflowFunction } from "../workflow/function.ts";
 import { traceAwaits } from "./awaits.ts";
 import { checkClocks } from "./clocks.ts";
+import { checkEnvironment } from "./environment.ts";
 import { catchFailures } from "./failures.ts";
 import { checkIo } from "./io.ts";
 import { watchRaces } from "./losers.ts";
@@ -25,7 +26,7 @@ export function refuseBun(): void {
 export function install(): void {
   if (state.checks.length > 0) return;
   restoreMethods();
-  state.checks = [checkIo(), checkClocks(), catchFailures(), traceAwaits(), watchRaces()];
+  state.checks = [checkIo(), checkClocks(), checkEnvironment(), catchFailures(), traceAwaits(), watchRaces()];
   // Named imports, as in `import { readFileSync } from "node:fs"`, get the wrappers too.
   nodeModule.syncBuiltinESMExports();
 }
