@@ -20,7 +20,7 @@ from ._host.pipe import Pipe
 from ._inputs import In, Inputs, Out, Ts
 from ._mocks import Mocks
 from ._names import name_in
-from ._step.django import close_connections_of_tests
+from ._step.django import close_connections_of_tests, note_connections_of_test
 from ._time import EPOCH, Duration, ms
 from ._worker.guest import Guest
 from ._worker.registry import Code, Registry, WorkerOptions
@@ -69,6 +69,7 @@ class Cluster(Client):
         """
         for name in sorted(options.keys() & {"frozen_after", "if_stuck"}):
             warn_once("the option %s has no effect in a test cluster", name)
+        note_connections_of_test()
         registry = Registry(code, queue, options, has_codec=self._host.has_codec)
         self._test({"spawn": self._guest.add(registry)})
 

@@ -39,16 +39,18 @@ class WithCommits(TransactionTestCase):
         holdfast = self.enterContext(Cluster())
         holdfast.serve(workflows)
         holdfast.fail_times(workflows.ship, 1, hf.Fail("SOLD_OUT", "the warehouse has none"))
-        with self.assertRaisesRegex(hf.RunFailed, "SOLD_OUT"):
+        with self.assertRaisesRegex(hf.RunFailed, "SOLD_OUT"), self.assertLogs("holdfast") as log:
             holdfast.start(workflows.fulfil, "order-1", Order.objects.create(cents=4200).id).result()
+        self.assertNotIn("use TransactionTestCase", "".join(log.output))
         self.assertFalse(Booking.objects.exists())
 
 
 class InOneTransaction(TestCase):
     def test_steps_neither_see_nor_end_the_transaction_of_a_test(self) -> None:
         order = Order.objects.create(cents=4200)
-        with Cluster() as holdfast:
+        with Cluster() as holdfast, self.assertLogs("holdfast") as log:
             holdfast.serve(workflows)
             holdfast.mock(workflows.book, lambda _: 1)
             holdfast.start(workflows.fulfil, "order-1", order.id).result()
         self.assertFalse(Order.objects.get().is_shipped)
+        self.assertIn("use TransactionTestCase", "".join(log.output))

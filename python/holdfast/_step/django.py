@@ -17,6 +17,8 @@ from .._inputs import T
 _CLOSED_WITHIN_S = 5
 
 _executors_of_tests = WeakSet[Executor]()
+_connections_of_tests = WeakSet[Any]()
+"""Those of the threads that have started the workers of test clusters."""
 
 
 def is_django_used() -> bool:
@@ -37,6 +39,8 @@ class DjangoConnections:
         self.leave_thread(error)
 
     def leave_thread(self, error: BaseException | None) -> None:
+        if self._is_test:
+            _for_each_connection(_warn_if_test_never_commits)
         # A test runner cannot drop a database that has connections.
         _for_each_connection(_close if self._is_test else _close_if_obsolete)
         _recover_from(error)
@@ -56,6 +60,7 @@ class DjangoConnections:
             raise
         finally:
             if self._is_test:
+                _for_each_connection(_warn_if_test_never_commits)
                 _for_each_connection(lambda _: _executors_of_tests.add(executor))
 
     def check_thread(self) -> None:
@@ -67,6 +72,21 @@ class DjangoConnections:
 
 def close_connections_of_thread() -> None:
     _for_each_connection(_close)
+
+
+def note_connections_of_test() -> None:
+    if is_django_used() and sys.modules["django.conf"].settings.configured:
+        _connections_of_tests.update(sys.modules["django.db"].connections.all(initialized_only=True))
+
+
+def _warn_if_test_never_commits(of_step: Any) -> None:
+    of_tests = [connection for connection in _connections_of_tests if connection.alias == of_step.alias]
+    blocks = [block for connection in of_tests for block in connection.atomic_blocks]
+    if of_step.connection is not None and any(block._from_testcase for block in blocks):
+        warn_once(
+            "a step uses the database in a test that never commits, so it does not see the rows of the test, and what "
+            "it writes is not rolled back; use TransactionTestCase, or the fixture transactional_db"
+        )
 
 
 def close_connections_of_tests() -> None:
