@@ -1,6 +1,7 @@
 """Code that completes, and yet doubles or loses something, gets a warning at its first run."""
 
 import asyncio
+import os
 import socket
 import sqlite3
 from collections.abc import Callable
@@ -13,6 +14,7 @@ from pydantic import BaseModel
 
 import holdfast as hf
 from holdfast.testing import Cluster
+from support import Node, output_of, until
 
 
 @hf.entity
@@ -247,3 +249,63 @@ def test_a_value_without_a_mark_has_to_fit_only_one_member_of_its_union(
     run.result()
     assert ("without a mark" in caplog.text) == bool(warning)
     assert warning in caplog.text
+
+
+@pytest.mark.parametrize(
+    ("read", "warns"),
+    [
+        (lambda: os.environ["PATH"], True),
+        (lambda: os.getenv("REGION"), True),
+        (lambda: "REGION" in os.environ, True),
+        (lambda: os.path.expandvars("$REGION"), False),
+    ],
+)
+def test_a_workflow_that_reads_an_environment_variable_gets_a_warning_unless_a_library_reads_it(
+    holdfast: Cluster, caplog: pytest.LogCaptureFixture, read: Callable[[], object], warns: bool
+) -> None:
+    @hf.workflow
+    async def regional(cx: hf.Cx) -> None:
+        read()
+
+    output_of(holdfast, regional)
+    assert ("it uses an environment variable" in caplog.text) == warns
+    assert not warns or f"at {__file__}:{read.__code__.co_firstlineno} " in caplog.text
+
+
+def test_a_program_that_replaces_another_definition_of_its_schedule_says_so(
+    node: Node, caplog: pytest.LogCaptureFixture
+) -> None:
+    @hf.workflow
+    async def report(cx: hf.Cx) -> None:
+        pass
+
+    with hf.Worker(report, queue="q", client=node.client):
+        for _ in range(2):
+            node.client.create_schedule(report, "daily", cron="0 9 * * *")
+        node.client.schedule("daily").update(cron="0 8 * * *")
+        assert "replaced" not in caplog.text
+        schedule = node.client.create_schedule(report, "daily", cron="0 9 * * *")
+    assert schedule.describe().next[0].hour == 9
+    until(lambda: "schedule daily had another definition, which this program has replaced" in caplog.text)
+
+
+@pytest.mark.parametrize(("days", "warns"), [(90, False), (91, True)])
+def test_an_entity_that_remembers_requests_longer_than_the_cluster_their_senders_gets_a_warning(
+    node: Node, days: int, warns: bool
+) -> None:
+    program = node.write(f"""
+        from dataclasses import dataclass
+
+        @hf.entity(remember_ids={days} * 86_400)
+        @dataclass
+        class Counter:
+            count: int = 0
+
+            @hf.handler
+            async def add(self, cx: hf.Cx) -> None:
+                self.count += 1
+
+        hf.serve(Counter, queue="q")
+    """)
+    worker = node.serve(program)
+    assert ("longer than retention.ids (90d)" in worker.log()) == warns

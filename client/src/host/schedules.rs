@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_proto::resources::schedules as resource;
+use holdfast_proto::{codes, resources::schedules as resource};
 use serde::Deserialize;
 
 use super::{
     error::{Answer, answer, answer_list},
     values::{Ms, Payload, With},
 };
-use crate::{Attribute, Client, NewSchedule, Overlap, Schedule};
+use crate::{Attribute, Client, ClientError, NewSchedule, Overlap, Schedule, notice};
 
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema), schema(as = ScheduleCall))]
@@ -39,7 +39,7 @@ pub(super) enum Call {
     Delete {},
 }
 
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema), schema(as = ScheduleSettings))]
 #[serde(deny_unknown_fields)]
 pub(super) struct Settings {
@@ -66,10 +66,7 @@ pub(super) struct Settings {
 impl Call {
     pub(super) async fn perform(self, client: &Client, schedule: Schedule) -> Answer {
         match self {
-            Self::Set(settings) => {
-                let new = client.create_schedule_text("", schedule.name(), "null");
-                answer(settings.apply(new.or_update()).await?.name())
-            }
+            Self::Set(settings) => set(client, schedule.name(), *settings).await,
             Self::Update { settings, unset } => {
                 let update = schedule
                     .update()
@@ -90,6 +87,21 @@ impl Call {
             }
             Self::Delete {} => answer(schedule.delete().await?),
         }
+    }
+}
+
+/// A program that sets its schedule at each start reverts what an operator has changed, so it says when it replaces one.
+async fn set(client: &Client, name: &str, settings: Settings) -> Answer {
+    let new = |settings: Settings| settings.apply(client.create_schedule_text("", name, "null"));
+    match new(settings.clone()).await {
+        Err(ClientError::Refused { code, .. }) if code == codes::SCHEDULE_CONFLICT.id => {
+            let replaced = new(settings).or_update().await?;
+            notice::warning(&format!(
+                "schedule {name} had another definition, which this program has replaced"
+            ));
+            answer(replaced.name())
+        }
+        created => answer(created?.name()),
     }
 }
 

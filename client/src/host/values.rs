@@ -10,7 +10,7 @@ use serde_json::value::RawValue;
 pub(crate) type Raw = Box<RawValue>;
 
 /// A payload in a frame: a string that contains its JSON, so that no language changes its numbers on the way.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 #[cfg_attr(test, derive(utoipa::ToSchema), schema(value_type = String))]
 pub(crate) struct Payload(pub(crate) Raw);
 

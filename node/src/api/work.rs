@@ -10,6 +10,7 @@ mod inbox;
 mod made_work;
 mod protocol;
 mod save;
+mod warnings;
 
 use std::{
     mem,
@@ -282,7 +283,7 @@ impl StreamReader {
                 .share_of(&self.partition, name, *spec, &declared)
                 .map_err(|error| refused(&error))?;
         }
-        let requested = attach.session;
+        let (requested, entities) = (attach.session, attach.entities.clone());
         let replica = &self.partition.replica;
         if replica.is_cut_off() {
             return Err(self.partition.moved_message());
@@ -300,6 +301,9 @@ impl StreamReader {
                 let mut welcome = self.welcome(session, protocol, warnings, at);
                 if requested.is_none() {
                     welcome.warnings.extend(self.warn_of_shared_versions());
+                    welcome
+                        .warnings
+                        .extend(self.warn_of_long_memories(&entities).await);
                 }
                 Ok((session, welcome))
             }
@@ -334,17 +338,6 @@ impl StreamReader {
             .api
             .verify_workflows_of_worker(&self.partition, &self.caller, hello);
         verified.await.is_err()
-    }
-
-    /// Two programs may have different workflows of the same name by mistake, and would execute each other's runs.
-    fn warn_of_shared_versions(&self) -> impl Iterator<Item = String> {
-        let streams = &self.partition.streams;
-        let shared = streams.versions_on_other_queues(self.stream.worker());
-        shared.into_iter().map(|(version, queue)| {
-            format!(
-                "workers of queue {queue} have {version} as well, and may get any of its runs; if their code differs, rename one of the workflows"
-            )
-        })
     }
 
     fn welcome(

@@ -31,7 +31,6 @@ use crate::{
     settings::{
         at_start,
         cluster::{self, EffectiveRetention, Notice},
-        kept,
         workflow_retention::{self, WorkflowRetention},
     },
     time::clock::millis,
@@ -284,8 +283,7 @@ impl LeaderTask {
         let now = self.now();
         let members = cluster::notices(&self.partition.replica);
         let find_expired = move |rows: &SnapshotRows<'_, '_>| {
-            let (stored, kept) = (cluster::stored(rows)?, kept::in_cluster(rows)?);
-            let retention = EffectiveRetention::new(&stored, &kept, &members);
+            let retention = EffectiveRetention::read(rows, &members)?;
             let jumped = rows.partition()?.unwrap_or_default().jumped;
             let steady_now = Timestamp(now.0.saturating_sub(jumped.0));
             // An unknown retention deletes nothing, because no run ended before the time 0.

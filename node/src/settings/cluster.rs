@@ -22,7 +22,7 @@ use holdfast_scheduler::{
 };
 
 use super::{
-    KEYS, Retention, Settings, at_start, backups, lifetime_in_cluster, log_filter, sites,
+    KEYS, Retention, Settings, at_start, backups, kept, lifetime_in_cluster, log_filter, sites,
     snapshot_rate, workflow_retention::WorkflowRetention,
 };
 use crate::machine::Engine;
@@ -375,6 +375,10 @@ impl EffectiveRetention {
             failed,
             ids,
         }
+    }
+
+    pub fn read<R: ReadRows + ?Sized>(rows: &R, members: &[Option<Notice>]) -> Result<Self, Fault> {
+        Ok(Self::new(&stored(rows)?, &kept::in_cluster(rows)?, members))
     }
 
     /// The values in the order of [`names`].

@@ -63,10 +63,16 @@ pub struct Sweep {
     pub after: Option<(Timestamp, RunId)>,
 }
 
+impl EntitySpec {
+    pub fn remembered_for(&self) -> Millis {
+        self.remember_ids.unwrap_or(REMEMBER_IDS)
+    }
+}
+
 impl Entity {
     pub fn take_options(&mut self, spec: &EntitySpec) {
         self.idle_timeout = spec.idle_timeout;
-        self.remember_ids = spec.remember_ids.unwrap_or(REMEMBER_IDS);
+        self.remember_ids = spec.remembered_for();
     }
 
     /// Whether these options would end the entity sooner than its own.
@@ -84,7 +90,7 @@ impl Entity {
                 format_span(timeout)
             ));
         }
-        let remembered = spec.remember_ids.unwrap_or(REMEMBER_IDS);
+        let remembered = spec.remembered_for();
         if remembered < self.remember_ids {
             effects.push(format!("IDs of requests that are older than {} are forgotten, so their repeats are handled again", format_span(remembered)));
         }
