@@ -3,6 +3,7 @@
 mod addresses;
 #[cfg(not(holdfast_sim))]
 mod backup;
+mod catch_up;
 mod forming;
 mod forming_member;
 mod idle_flush;

@@ -19,12 +19,11 @@ use crate::replica::Replica;
 use crate::types::{GroupId, NodeId};
 
 use super::Groups;
+use super::catch_up::{CatchUp, STANDSTILL_MAX};
 use super::forming::FormError;
 
 /// How long a new replica may take to catch up before it votes, as long as it makes progress.
 pub const CATCH_UP_MAX: Duration = Duration::from_hours(7 * 24);
-/// It is given up once it has come no closer for this long.
-const STANDSTILL_MAX: Duration = Duration::from_mins(10);
 /// A change is given up if the new node does not respond for this long.
 const SILENT_MAX: Duration = Duration::from_secs(30);
 /// A new node that restarts is back within this time. After that, nobody should wait for it without knowing.
@@ -449,20 +448,17 @@ impl<M: Machine> Groups<M> {
     /// Returns when a node that joins has neither copied more of the state nor reduced its lag for `STANDSTILL_MAX`. A time
     /// that the caller has chosen holds instead.
     async fn stand_still(replica: &Replica<M>, node: NodeId, within: Duration) -> MemberError {
-        let (mut copied, mut least_lag, mut since) = (None, u64::MAX, Instant::now());
-        while within != CATCH_UP_MAX || since.elapsed() < STANDSTILL_MAX {
+        let mut catch_up = CatchUp::new();
+        while within != CATCH_UP_MAX || !catch_up.stands_still() {
             tokio::time::sleep(LAG_MAX).await;
             let copy = replica
                 .state_copies()
                 .into_iter()
                 .find(|copy| copy.node == node);
-            let bytes = copy.map(|copy| copy.progress.bytes);
+            let bytes = copy.map_or(0, |copy| copy.progress.bytes);
             let applied = replica.consensus.pulses.applied_by(node).unwrap_or(0);
             let lag = replica.applied().borrow().saturating_sub(applied);
-            if bytes > copied || lag < least_lag {
-                since = Instant::now();
-            }
-            (copied, least_lag) = (copied.max(bytes), least_lag.min(lag));
+            catch_up.note(bytes, lag);
         }
         let within = STANDSTILL_MAX;
         MemberError::Slow { node, within }
