@@ -117,3 +117,26 @@ impl Caller {
         Ok(connection)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::{call::Authorization, codec::Payloads};
+
+    #[tokio::test]
+    async fn long_waits_that_begin_together_end_at_different_times_and_short_ones_keep_their_length()
+     {
+        let (key, payloads) = (Authorization::default(), Payloads::default());
+        let caller = Caller::new(&["127.0.0.1:1"], None, key, payloads).unwrap();
+        let shortened = |mut wait_ms| {
+            caller.shorten_wait(&mut wait_ms);
+            wait_ms
+        };
+        let lengths: BTreeSet<u64> = (0..100).map(|_| shortened(40_000)).collect();
+        assert!(lengths.len() > 50);
+        assert!(lengths.iter().all(|ms| (30_000..=40_000).contains(ms)));
+        assert_eq!(shortened(5_000), 5_000);
+    }
+}

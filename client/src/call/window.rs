@@ -1,7 +1,7 @@
 //! `Window`: bounds the starts, signals and requests that a client has in flight in one partition.
 //!
-//! Further ones wait here, where they cost the cluster nothing. The window halves when the partition is overloaded, and grows
-//! while it is in full use.
+//! Further ones wait here, where they cost the cluster nothing. When the partition is overloaded, the window shrinks to half of
+//! the calls in flight. It grows while it is in full use.
 //!
 //! A call can also wait for its result, and then says nothing about its commit. Such calls are counted apart and never queue:
 //! if there are too many, the next one only stores its work, and its caller asks for the result with a second call.
@@ -41,11 +41,19 @@ const ANSWERS_PER_PLACE: u32 = 8;
 /// A call waits for its place as long as others are answered, and otherwise as long as it would have tried itself.
 const SILENCE_MAX: Duration = CALL_WITHIN.saturating_add(TRY_WITHIN);
 
+/// Each kind has its own window, so that what a run waits for does not queue behind the starts of further runs.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum NewWork {
+    Start,
+    /// A signal or a request.
+    Message,
+}
+
 #[derive(Default)]
 pub(super) struct Windows {
     /// 0 until a node has told it.
     partitions: AtomicU32,
-    by_partition: Mutex<BTreeMap<u32, Arc<Window>>>,
+    by_partition: Mutex<BTreeMap<(u32, NewWork), Arc<Window>>>,
 }
 
 struct Window {
@@ -79,10 +87,10 @@ impl Windows {
         self.partitions.store(partitions, Ordering::Relaxed);
     }
 
-    fn of(&self, run: &str) -> Arc<Window> {
+    fn of(&self, work: NewWork, run: &str) -> Arc<Window> {
         let partitions = self.partitions.load(Ordering::Relaxed).max(1);
         let mut windows = self.by_partition.lock();
-        let window = windows.entry(partition::of_run(run, partitions));
+        let window = windows.entry((partition::of_run(run, partitions), work));
         Arc::clone(window.or_insert_with(Window::new))
     }
 }
@@ -91,6 +99,7 @@ impl Caller {
     /// Waits until new work for this run may be sent.
     pub(crate) async fn take_place(
         &self,
+        work: NewWork,
         run: &str,
         would_wait: bool,
     ) -> Result<Place, ClientError> {
@@ -100,7 +109,11 @@ impl Caller {
                 may_wait: would_wait,
             });
         }
-        self.shared.windows.of(run).take_place(would_wait).await
+        self.shared
+            .windows
+            .of(work, run)
+            .take_place(would_wait)
+            .await
     }
 }
 
@@ -187,7 +200,9 @@ impl Window {
             .shrunk_at
             .is_none_or(|shrunk_at| attempt_began > shrunk_at)
         {
-            let removed = state.size - (state.size / 2).max(SIZE_MIN);
+            // Many modest clients overload a partition long before any of them has filled its window.
+            let in_flight = state.size - self.free.available_permits() + state.waiting_calls;
+            let removed = state.size - (in_flight.min(state.size) / 2).max(SIZE_MIN);
             state.size -= removed;
             state.excess += removed - self.free.forget_permits(removed);
             state.shrunk_at = Some(Instant::now());

@@ -93,3 +93,27 @@ async fn a_call_that_waits_for_its_place_fails_with_the_cause_if_no_call_succeed
     );
     assert_eq!(began.elapsed(), SILENCE_MAX);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_refusal_halves_the_calls_in_flight_also_in_a_window_that_is_far_from_full() {
+    let window = Window::new();
+    let places = [
+        take(&window, 40, false).await,
+        take(&window, 60, true).await,
+    ];
+    let refusal = async { Err::<(), _>(overloaded()) };
+    places[0][0].attempt(refusal).await.unwrap_err();
+    drop(places);
+    assert_eq!(window.free.available_permits(), 50);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_signal_or_a_request_does_not_wait_behind_starts() {
+    let windows = Windows::default();
+    let _starts = take(&windows.of(NewWork::Start, "a"), SIZE_AT_START, false).await;
+    let has_room = |work| {
+        let place = windows.of(work, "b").take_place(false);
+        tokio::task::unconstrained(place).now_or_never().is_some()
+    };
+    assert!(has_room(NewWork::Message) && !has_room(NewWork::Start));
+}
