@@ -19,6 +19,7 @@ use holdfast_scheduler::{
     levels,
     reply::{Rejected, Reply},
     rows::TypedRows,
+    views,
 };
 
 use super::{Api, access::Caller, forward::Call, has_level, position, status};
@@ -65,7 +66,7 @@ impl Api {
         self.verify_names(partition, &mut command).await?;
         let parts = large_payload::take_parts(&mut command);
         let proposed = if parts.is_empty() {
-            propose_through_gate(partition, command).await?
+            propose_through_gate(self, partition, command).await?
         } else {
             propose_with_parts(partition, command, &parts).await
         };
@@ -92,7 +93,7 @@ impl Api {
         command: ClientCommand,
     ) -> Result<Reply, Status> {
         self.verify_proposal(partition, &command).await?;
-        match propose_through_gate(partition, command).await? {
+        match propose_through_gate(self, partition, command).await? {
             Ok((Reply::Rejected(rejected), _)) => Err(status::rejected(&rejected)),
             Ok((Reply::Quarantined, _)) => Err(status::quarantined()),
             Ok((reply, _)) => Ok(reply),
@@ -182,14 +183,18 @@ impl Api {
 
 /// Proposes a command. If it is new work, it first needs a place at the gate of the leader.
 async fn propose_through_gate(
+    api: &Api,
     partition: &Partition,
     command: ClientCommand,
 ) -> Result<ProposalResult, Status> {
     let name = name_of_new_work(&command).filter(|_| partition.is_led_here());
     let pass = match name {
         Some(name) => {
-            let host = Caller::current().address().map(|address| address.ip());
-            let pass = partition.gate.enter(Source { host, name }).await;
+            let source = sending_workflow(api, &command).unwrap_or_else(|| Source {
+                host: Caller::current().address().map(|address| address.ip()),
+                name,
+            });
+            let pass = partition.gate.enter(source).await;
             Some(pass.ok_or_else(|| status::too_much_work(partition.number))?)
         }
         None => None,
@@ -199,6 +204,18 @@ async fn propose_through_gate(
         pass.committed();
     }
     Ok(proposed)
+}
+
+/// `None` unless a run has sent the command, and the replica on this node knows that run.
+fn sending_workflow(api: &Api, command: &ClientCommand) -> Option<Source> {
+    let ClientCommand::SendRequest(send) = command else {
+        return None;
+    };
+    let sender = &send.sender.as_ref()?.run;
+    let replica = &api.partition_of(sender).ok()?.replica;
+    let run = replica.look(|rows| views::run(&SnapshotRows(rows), sender));
+    let name = WorkName::Workflow(run.ok()??.workflow().clone());
+    Some(Source { host: None, name })
 }
 
 /// `None` for the commands that finish work or end it, and for those of operators.

@@ -28,7 +28,7 @@ const OVERLOAD_LASTS: Duration = Duration::from_secs(5);
 /// Whose work a command is. The name tells programs apart that call through one proxy.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Source {
-    /// `None` for what workflows send.
+    /// `None` for what workflows send. The name is then that of the sender.
     pub host: Option<IpAddr>,
     pub name: WorkName,
 }
@@ -210,12 +210,13 @@ impl State {
     }
 
     fn admit_oldest_of_most_modest(&mut self) {
-        let waiting = self
-            .sources
-            .values_mut()
-            .filter(|share| !share.waiters.is_empty());
-        let share =
-            waiting.min_by_key(|share| (share.in_flight, share.waiters.keys().next().copied()));
+        let waiting = self.sources.iter().filter_map(|(source, share)| {
+            let (ticket, _) = share.waiters.first_key_value()?;
+            let gives_way = share.in_flight > 0 && self.adds_to_waiting_sends(source);
+            Some((gives_way, share.in_flight, *ticket, source))
+        });
+        let next = waiting.min().map(|(.., source)| source.clone());
+        let share = next.and_then(|source| self.sources.get_mut(&source));
         let share = share.expect("a waiter is counted only while its source has it");
         if let Some((_, admit)) = share.waiters.pop_first() {
             _ = admit.send(()); // a waiter leaves the queue before it closes its channel
@@ -223,6 +224,16 @@ impl State {
             self.in_flight += 1;
             self.waiting -= 1;
         }
+    }
+
+    /// Whether a caller brings more work to a workflow whose runs cannot get their own sends through. It then has only one place.
+    fn adds_to_waiting_sends(&self, source: &Source) -> bool {
+        let sends = Source {
+            host: None,
+            name: source.name.clone(),
+        };
+        let share = source.host.and_then(|_| self.sources.get(&sends));
+        share.is_some_and(|share| !share.waiters.is_empty())
     }
 
     fn forget_if_idle(&mut self, source: &Source) {

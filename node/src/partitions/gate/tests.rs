@@ -167,3 +167,29 @@ async fn a_flood_is_named_as_an_overload_while_it_lasts_but_not_if_nothing_is_co
     assert!(hanging.gate.counts().refused > 0);
     assert_eq!(hanging.gate.overload(), None);
 }
+
+#[tokio::test(start_paused = true)]
+async fn while_the_sends_of_a_workflow_wait_its_starts_have_one_place_and_those_of_others_their_share()
+ {
+    let gate = Gate::default();
+    let passes = fill(&gate).await;
+    let of_caller = |name| Source {
+        host: Some([10, 0, 0, 1].into()),
+        ..source(name)
+    };
+    let sources = [of_caller("order"), source("order"), of_caller("invoice")];
+    let calls = |source: Source| {
+        (0..1_000)
+            .map(|_| gate.enter(source.clone()).boxed())
+            .collect()
+    };
+    let mut calls: [Vec<_>; 3] = sources.map(calls);
+    for call in calls.iter_mut().flatten() {
+        assert!(call.now_or_never().is_none());
+    }
+    let places = passes.len();
+    drop(passes);
+    let in_flight = |source| gate.0.lock().sources[&source].in_flight;
+    assert_eq!(in_flight(of_caller("order")), 1);
+    assert!(in_flight(of_caller("invoice")) >= places / 2 - 1);
+}
