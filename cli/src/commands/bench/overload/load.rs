@@ -186,6 +186,9 @@ impl Load {
                 () = tokio::time::sleep(Duration::from_millis(2)) => {}
             }
         }
+        if self.0.kind == Kind::Workers {
+            in_progress.join_all().await; // a worker that is given up loses its leases
+        }
         Outcome {
             completed_per_s: as_float(completed) / duration.as_secs_f64(),
             errors,
