@@ -3,6 +3,8 @@
 //! Further ones wait here, where they cost the cluster nothing. When the partition is overloaded, the window shrinks to half of
 //! the calls in flight. It grows while it is in full use.
 //!
+//! A smaller window holds back only new calls. So those that the partition has refused take turns at their next attempts.
+//!
 //! A call can also wait for its result, and then says nothing about its commit. Such calls are counted apart and never queue:
 //! if there are too many, the next one only stores its work, and its caller asks for the result with a second call.
 
@@ -14,7 +16,7 @@ use std::{
     pin::pin,
     sync::{
         Arc,
-        atomic::{AtomicU32, Ordering},
+        atomic::{AtomicBool, AtomicU32, Ordering},
     },
     time::Duration,
 };
@@ -22,7 +24,7 @@ use std::{
 use holdfast_proto::partition;
 use parking_lot::Mutex;
 use tokio::{
-    sync::Semaphore,
+    sync::{Notify, Semaphore, SemaphorePermit},
     time::{Instant, timeout_at},
 };
 use tonic::{Code, Status};
@@ -38,6 +40,8 @@ const SIZE_AT_START: usize = 512;
 const SIZE_MAX: usize = 4_096;
 /// The window grows by one place after this many answers.
 const ANSWERS_PER_PLACE: u32 = 8;
+/// This soon after a refusal, the overload is also the likely cause of any other failure.
+const OVERLOAD_LASTS: Duration = Duration::from_secs(10);
 /// A call waits for its place as long as others are answered, and otherwise as long as it would have tried itself.
 const SILENCE_MAX: Duration = CALL_WITHIN.saturating_add(TRY_WITHIN);
 
@@ -58,6 +62,10 @@ pub(super) struct Windows {
 
 struct Window {
     free: Semaphore,
+    /// For the attempts of calls that have met an overload.
+    turns: Semaphore,
+    /// Tells the calls that wait for a turn that their node may be gone.
+    turn_failed: Notify,
     state: Mutex<State>,
 }
 
@@ -70,6 +78,7 @@ struct State {
     answers_since_growth: u32,
     /// The failure of an attempt from before this time says nothing about the present size.
     shrunk_at: Option<Instant>,
+    refused_at: Option<Instant>,
     answered_at: Instant,
     last_failure: Option<String>,
 }
@@ -78,8 +87,9 @@ struct State {
 pub(crate) struct Place {
     /// `None` in a test cluster, which has no load.
     window: Option<Arc<Window>>,
-    /// Whether the call may wait for a result.
-    pub(crate) may_wait: bool,
+    /// Whether it counts among the calls that wait for a result.
+    is_waiting_call: bool,
+    takes_turns: AtomicBool,
 }
 
 impl Windows {
@@ -104,10 +114,7 @@ impl Caller {
         would_wait: bool,
     ) -> Result<Place, ClientError> {
         if self.is_in_process() {
-            return Ok(Place {
-                window: None,
-                may_wait: would_wait,
-            });
+            return Ok(Place::new(None, would_wait));
         }
         self.shared
             .windows
@@ -121,12 +128,15 @@ impl Window {
     fn new() -> Arc<Self> {
         Arc::new(Self {
             free: Semaphore::new(SIZE_AT_START),
+            turns: Semaphore::new(SIZE_MIN),
+            turn_failed: Notify::new(),
             state: Mutex::new(State {
                 size: SIZE_AT_START,
                 excess: 0,
                 waiting_calls: 0,
                 answers_since_growth: 0,
                 shrunk_at: None,
+                refused_at: None,
                 answered_at: Instant::now(),
                 last_failure: None,
             }),
@@ -141,8 +151,7 @@ impl Window {
                 Err(_) => Box::pin(self.wait_for_place()).await?, // few calls need this large future
             }
         }
-        let window = Some(self);
-        Ok(Place { window, may_wait })
+        Ok(Place::new(Some(self), may_wait))
     }
 
     fn admits_waiting_call(&self) -> bool {
@@ -170,6 +179,18 @@ impl Window {
                 )));
             }
             since = state.answered_at;
+        }
+    }
+
+    /// An error lets the call choose its node again.
+    async fn wait_for_turn(&self) -> Result<SemaphorePermit<'_>, Status> {
+        tokio::select! {
+            biased;
+            () = self.turn_failed.notified() => {
+                let cause = self.state.lock().last_failure.clone();
+                Err(Status::unavailable(cause.unwrap_or_default()))
+            }
+            turn = self.turns.acquire() => Ok(turn.expect("the semaphore is never closed")),
         }
     }
 
@@ -211,32 +232,59 @@ impl Window {
 }
 
 impl Place {
+    fn new(window: Option<Arc<Window>>, is_waiting_call: bool) -> Self {
+        Self {
+            window,
+            is_waiting_call,
+            takes_turns: AtomicBool::new(false),
+        }
+    }
+
+    /// Whether the next attempt may wait for a result. One that has a turn must not keep it that long.
+    pub(crate) fn may_wait(&self) -> bool {
+        self.is_waiting_call && !self.takes_turns.load(Ordering::Relaxed)
+    }
+
     /// Makes one attempt of the call, and adapts the window to its outcome.
     pub(crate) async fn attempt<A>(
         &self,
         attempt: impl Future<Output = Result<A, Status>>,
     ) -> Result<A, Status> {
+        let Some(window) = &self.window else {
+            return attempt.await;
+        };
+        let _turn = if self.takes_turns.load(Ordering::Relaxed) {
+            Some(Box::pin(window.wait_for_turn()).await?) // few calls need this large future
+        } else {
+            None
+        };
         let began = Instant::now();
         let answer = attempt.await;
-        if let Some(window) = &self.window {
-            match &answer {
-                Ok(_) => window.note_answer(),
-                Err(status) => note_failure(window, status, began),
-            }
+        match &answer {
+            Ok(_) => window.note_answer(),
+            Err(status) => self.note_failure(window, status, began),
         }
         answer
     }
-}
 
-fn note_failure(window: &Window, status: &Status, began: Instant) {
-    let failure = classify("a node", status);
-    if let CallError::Final(_) = failure {
-        return window.note_answer();
-    }
-    window.state.lock().last_failure = Some(last_cause(status));
-    let has_timed_out = matches!(status.code(), Code::DeadlineExceeded | Code::Cancelled);
-    if has_timed_out || matches!(failure, CallError::Overloaded { .. }) {
-        window.shrink(began);
+    fn note_failure(&self, window: &Window, status: &Status, began: Instant) {
+        let is_refused = match classify("a node", status) {
+            CallError::Final(_) => return window.note_answer(),
+            failure => matches!(failure, CallError::Overloaded { .. }),
+        };
+        let is_overloaded = {
+            let mut state = window.state.lock();
+            state.last_failure = Some(last_cause(status));
+            state.refused_at = is_refused.then(Instant::now).or(state.refused_at);
+            (state.refused_at).is_some_and(|at| at.elapsed() < OVERLOAD_LASTS)
+        };
+        let had_turn = self.takes_turns.swap(is_overloaded, Ordering::Relaxed);
+        if had_turn && !is_refused {
+            window.turn_failed.notify_waiters();
+        }
+        if is_refused || matches!(status.code(), Code::DeadlineExceeded | Code::Cancelled) {
+            window.shrink(began);
+        }
     }
 }
 
@@ -244,7 +292,7 @@ impl Drop for Place {
     fn drop(&mut self) {
         let Some(window) = &self.window else { return };
         let mut state = window.state.lock();
-        if self.may_wait {
+        if self.is_waiting_call {
             state.waiting_calls -= 1;
         } else {
             window.add_place(&mut state);

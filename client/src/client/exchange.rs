@@ -188,13 +188,15 @@ impl Exchange {
             }
         };
         let request = unsent.request.clone();
-        let end = if place.may_wait {
-            end
-        } else {
-            end.min(Instant::now())
+        let end = || {
+            if place.may_wait() {
+                end
+            } else {
+                end.min(Instant::now())
+            }
         };
         let send = |channel, mut request: tonic::Request<v1::SendRequest>| {
-            request.get_mut().wait_ms = self.wait_ms(end); // a failover has taken a part of the time
+            request.get_mut().wait_ms = self.wait_ms(end()); // a failover has taken a part of the time
             self.caller.shorten_wait(&mut request.get_mut().wait_ms);
             async move {
                 let answer = place
@@ -203,9 +205,9 @@ impl Exchange {
                 answer.inspect_err(|status| refusal.note(status))
             }
         };
-        let within = TRY_WITHIN + self.time_left(end);
+        let within = TRY_WITHIN + self.time_left(end());
         let run = Some(self.run.as_str());
-        let caller = self.caller.waiting(self.wait_ms(end));
+        let caller = self.caller.waiting(self.wait_ms(end()));
         caller.call_within(run, request, within, send).await
     }
 

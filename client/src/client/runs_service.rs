@@ -91,7 +91,7 @@ pub(super) fn start(caller: &Caller, mut request: v1::StartRequest) -> Reply<'_,
         let place = &caller
             .take_place(NewWork::Start, &run, request.wait_ms > 0)
             .await?;
-        if !place.may_wait {
+        if !place.may_wait() {
             request.wait_ms = 0;
         }
         let signal = request.signal.as_ref();
@@ -99,6 +99,9 @@ pub(super) fn start(caller: &Caller, mut request: v1::StartRequest) -> Reply<'_,
         let try_within = time_to_send(bytes) + Duration::from_millis(request.wait_ms);
         let has_rule = request.overlap.is_some();
         let attempt = |channel, mut request: tonic::Request<v1::StartRequest>| async move {
+            if !place.may_wait() {
+                request.get_mut().wait_ms = 0;
+            }
             caller.shorten_wait(&mut request.get_mut().wait_ms);
             if has_rule {
                 runs(channel)

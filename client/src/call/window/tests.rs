@@ -74,7 +74,7 @@ async fn the_refusals_of_one_round_halve_the_window_once_and_answers_restore_it(
 async fn calls_that_wait_for_their_results_hold_no_other_call_back() {
     let window = Window::new();
     let places = take(&window, SIZE_AT_START + 1, true).await;
-    let waiting = places.iter().filter(|place| place.may_wait);
+    let waiting = places.iter().filter(|place| place.may_wait());
     assert_eq!(waiting.count(), SIZE_AT_START);
     assert_eq!(window.free.available_permits(), SIZE_AT_START - 1);
 }
@@ -116,4 +116,38 @@ async fn a_signal_or_a_request_does_not_wait_behind_starts() {
         tokio::task::unconstrained(place).now_or_never().is_some()
     };
     assert!(has_room(NewWork::Message) && !has_room(NewWork::Start));
+}
+
+/// Calls that a partition has refused.
+async fn refused(window: &Arc<Window>, count: usize) -> Vec<Place> {
+    let places = take(window, count, true).await;
+    let refusal = || async { Err::<(), _>(overloaded()) };
+    join_all(places.iter().map(|place| place.attempt(refusal()))).await;
+    places
+}
+
+#[tokio::test(start_paused = true)]
+async fn refused_calls_take_turns_at_their_next_attempts_and_wait_for_no_result_in_them() {
+    let places = refused(&Window::new(), 10 * SIZE_MIN).await;
+    assert!(!places.iter().any(Place::may_wait));
+    let began = Instant::now();
+    join_all((places.iter()).map(|place| place.attempt(sleep(SECOND).map(Ok)))).await;
+    assert_eq!(began.elapsed(), 10 * SECOND);
+}
+
+#[tokio::test(start_paused = true)]
+async fn calls_that_take_turns_leave_a_frozen_node_together() {
+    let places = refused(&Window::new(), 10 * SIZE_MIN).await;
+    let frozen = || sleep(SECOND).map(|()| Err::<(), _>(Status::unavailable("no answer")));
+    let began = Instant::now();
+    join_all(places.iter().map(|place| place.attempt(frozen()))).await;
+    assert_eq!(began.elapsed(), SECOND);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failover_without_an_overload_lets_all_calls_repeat_at_once() {
+    let places = take(&Window::new(), 10 * SIZE_MIN, true).await;
+    let late = || async { Err::<(), _>(Status::deadline_exceeded("no answer")) };
+    join_all(places.iter().map(|place| place.attempt(late()))).await;
+    assert!(places.iter().all(Place::may_wait));
 }
