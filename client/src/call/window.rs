@@ -1,4 +1,4 @@
-//! `Window`: bounds the starts, signals and requests that a client has in flight in one partition.
+//! `Window`: bounds the calls of one kind that a client has in flight in one partition.
 //!
 //! Further ones wait here, where they cost the cluster nothing. When the partition is overloaded, the window shrinks to half of
 //! the calls in flight. It grows while it is in full use.
@@ -47,17 +47,19 @@ const SILENCE_MAX: Duration = CALL_WITHIN.saturating_add(TRY_WITHIN);
 
 /// Each kind has its own window, so that what a run waits for does not queue behind the starts of further runs.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum NewWork {
+pub(crate) enum CallKind {
     Start,
     /// A signal or a request.
     Message,
+    /// A list of runs. Each reads all partitions, so they share the window of the empty ID.
+    List,
 }
 
 #[derive(Default)]
 pub(super) struct Windows {
     /// 0 until a node has told it.
     partitions: AtomicU32,
-    by_partition: Mutex<BTreeMap<(u32, NewWork), Arc<Window>>>,
+    by_partition: Mutex<BTreeMap<(u32, CallKind), Arc<Window>>>,
 }
 
 struct Window {
@@ -97,19 +99,19 @@ impl Windows {
         self.partitions.store(partitions, Ordering::Relaxed);
     }
 
-    fn of(&self, work: NewWork, run: &str) -> Arc<Window> {
+    fn of(&self, kind: CallKind, run: &str) -> Arc<Window> {
         let partitions = self.partitions.load(Ordering::Relaxed).max(1);
         let mut windows = self.by_partition.lock();
-        let window = windows.entry((partition::of_run(run, partitions), work));
+        let window = windows.entry((partition::of_run(run, partitions), kind));
         Arc::clone(window.or_insert_with(Window::new))
     }
 }
 
 impl Caller {
-    /// Waits until new work for this run may be sent.
+    /// Waits until a call for this run may be sent.
     pub(crate) async fn take_place(
         &self,
-        work: NewWork,
+        kind: CallKind,
         run: &str,
         would_wait: bool,
     ) -> Result<Place, ClientError> {
@@ -118,7 +120,7 @@ impl Caller {
         }
         self.shared
             .windows
-            .of(work, run)
+            .of(kind, run)
             .take_place(would_wait)
             .await
     }

@@ -17,7 +17,7 @@ use super::{
     request_error::RequestError,
 };
 use crate::{
-    call::{Caller, NewWork, Place, TRY_WITHIN},
+    call::{CallKind, Caller, Place, TRY_WITHIN},
     error::ClientError,
     time::millis,
 };
@@ -89,7 +89,7 @@ impl Exchange {
         if timeout.is_none() {
             let place =
                 self.caller
-                    .take_place(NewWork::Message, &self.run, until == Until::Settled);
+                    .take_place(CallKind::Message, &self.run, until == Until::Settled);
             unsent.place = Some(place.await.map_err(|error| self.explain(error))?);
         }
         self.wait(Some(unsent), until, timeout.unwrap_or(DEFAULT_TIMEOUT))
@@ -183,7 +183,7 @@ impl Exchange {
             Some(place) => place,
             None => {
                 self.caller
-                    .take_place(NewWork::Message, &self.run, end > Instant::now())
+                    .take_place(CallKind::Message, &self.run, end > Instant::now())
                     .await?
             }
         };
@@ -288,7 +288,7 @@ mod tests {
     async fn while_earlier_calls_succeed_only_a_timeout_that_the_program_has_set_runs() {
         let (key, payloads) = (Authorization::default(), Payloads::default());
         let caller = Caller::new(&["127.0.0.1:1"], None, key, payloads).unwrap();
-        let places = (0..512).map(|_| caller.take_place(NewWork::Message, "cart", false));
+        let places = (0..512).map(|_| caller.take_place(CallKind::Message, "cart", false));
         let places = try_join_all(places).await.unwrap();
         let exchange = Exchange {
             caller,

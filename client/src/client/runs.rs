@@ -10,7 +10,7 @@ use holdfast_proto::{
 use crate::{
     StartOverlap,
     attribute::{self, Attribute},
-    call::Caller,
+    call::{CallKind, Caller},
     debug::show_fields,
     error::ClientError,
     notice,
@@ -266,7 +266,10 @@ impl Runs {
                 "a list of runs has an empty workflow or parent, no statuses, or version 0; such a filter matches all runs, so leave it out if you mean them",
             );
         }
-        let send = |channel, request| async move { RunsClient::new(channel).list(request).await };
+        let place = &self.caller.take_place(CallKind::List, "", false).await?;
+        let send = |channel, request| {
+            place.attempt(async move { RunsClient::new(channel).list(request).await })
+        };
         let page = self.caller.call(None, self.request.clone(), send).await?;
         verify_understood(self.request.filter.as_ref(), page.filter)?;
         self.is_done = page.next_page_token.is_empty();

@@ -13,7 +13,7 @@ use holdfast_proto::{
 use tonic::transport::Channel;
 
 use crate::{
-    call::{Caller, NewWork, TRY_WITHIN},
+    call::{CallKind, Caller, TRY_WITHIN},
     error::ClientError,
 };
 
@@ -56,7 +56,7 @@ pub(super) fn signal(caller: &Caller, request: v1::SignalRequest) -> Reply<'_, v
     Box::pin(async move {
         let run = request.run_id.clone();
         let bytes = request.payload.len();
-        let place = &caller.take_place(NewWork::Message, &run, false).await?;
+        let place = &caller.take_place(CallKind::Message, &run, false).await?;
         let send =
             |channel, request| async move { place.attempt(runs(channel).signal(request)).await };
         caller
@@ -89,7 +89,7 @@ pub(super) fn start(caller: &Caller, mut request: v1::StartRequest) -> Reply<'_,
     Box::pin(async move {
         let run = request.run_id.clone();
         let place = &caller
-            .take_place(NewWork::Start, &run, request.wait_ms > 0)
+            .take_place(CallKind::Start, &run, request.wait_ms > 0)
             .await?;
         if !place.may_wait() {
             request.wait_ms = 0;

@@ -110,12 +110,12 @@ async fn a_refusal_halves_the_calls_in_flight_also_in_a_window_that_is_far_from_
 #[tokio::test(start_paused = true)]
 async fn a_signal_or_a_request_does_not_wait_behind_starts() {
     let windows = Windows::default();
-    let _starts = take(&windows.of(NewWork::Start, "a"), SIZE_AT_START, false).await;
+    let _starts = take(&windows.of(CallKind::Start, "a"), SIZE_AT_START, false).await;
     let has_room = |work| {
         let place = windows.of(work, "b").take_place(false);
         tokio::task::unconstrained(place).now_or_never().is_some()
     };
-    assert!(has_room(NewWork::Message) && !has_room(NewWork::Start));
+    assert!(has_room(CallKind::Message) && !has_room(CallKind::Start));
 }
 
 /// Calls that a partition has refused.
