@@ -7,7 +7,7 @@ from itertools import product
 from pathlib import Path
 
 from .budget_file import Count
-from .programs import BUILT, LOADS, NODE_LOADS, ROOT, as_host, count_in_rust, run, temporary_folder
+from .programs import BUILT, CROWDED_LOAD, LOADS, NODE_LOADS, ROOT, as_host, count_in_rust, run, temporary_folder
 from .tap import count_frames
 
 GUEST_SIZES = (10, 100)
@@ -16,7 +16,7 @@ Totals = Iterator[tuple[Count, int]]
 
 
 def of_rust_and_node() -> Totals:
-    for load, sizes in NODE_LOADS.items():
+    for load, sizes in (NODE_LOADS | CROWDED_LOAD).items():
         for size in sizes:
             with temporary_folder() as folder:
                 of_sdk = count_in_rust("record", folder, load, size)

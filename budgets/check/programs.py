@@ -16,6 +16,8 @@ TIME_LIMIT_S = 600
 
 LOADS = ("step", "request", "event", "backlog")
 NODE_LOADS = {**dict.fromkeys(LOADS, (100, 1000)), "batched_step": (640, 6400)}
+CROWDED_LOAD = {"crowded_step": (640,)}
+"""Its warm-up takes too long for a second size, and for Cachegrind."""
 
 
 def run(*command: object, variables: dict[str, str] | None = None, cwd: Path = ROOT) -> str:

@@ -2,7 +2,7 @@
 
 #[path = "../../scheduler/benches/fleet/mod.rs"]
 #[allow(clippy::unwrap_used, clippy::wildcard_imports, reason = "a benchmark")]
-mod fleet;
+pub(crate) mod fleet;
 
 use anyhow::{Result, ensure};
 use bytes::Bytes;
@@ -14,13 +14,14 @@ use holdfast_scheduler::{
     time::Timestamp,
 };
 
-use crate::{recording::Recording, rows::Core};
+use crate::{crowd, recording::Recording, rows::Core};
 use fleet::{ENTRIES, Fleet, STEPS};
 
 const RUNS: u32 = 64;
 const STEPS_OF_ROUND: u32 = RUNS * STEPS;
 
-pub fn record(steps: u32) -> Result<Recording> {
+/// With `is_crowded`, the steps have a limit, and the cluster has many idle workers and schedules.
+pub fn record(steps: u32, is_crowded: bool) -> Result<Recording> {
     ensure!(
         steps.is_multiple_of(STEPS_OF_ROUND),
         "the size has to be a multiple of {STEPS_OF_ROUND}"
@@ -29,14 +30,22 @@ pub fn record(steps: u32) -> Result<Recording> {
     let mut fleet = Fleet::new(RUNS as usize);
     let attach = encode(core.next_index(), vec![Fleet::attach_command()]);
     fleet.handle_attached(&core.apply(&attach)?.replies[0]);
-    let mut load = Vec::new();
+    let (mut warm_up, mut load) = (vec![attach], Vec::new());
+    for commands in is_crowded.then(crowd::entries).into_iter().flatten() {
+        let entry = encode(core.next_index(), commands);
+        core.apply(&entry)?;
+        warm_up.push(entry);
+    }
     for _ in 0..steps / STEPS_OF_ROUND * ENTRIES {
         let index = core.next_index();
-        let entry = encode(index, fleet.next_entry(index));
+        let mut commands = fleet.next_entry(index);
+        if is_crowded {
+            commands.iter_mut().for_each(crowd::limit_steps);
+        }
+        let entry = encode(index, commands);
         fleet.handle_replies(&core.apply(&entry)?.replies);
         load.push(entry);
     }
-    let warm_up = vec![attach];
     Ok(Recording { warm_up, load })
 }
 

@@ -3,6 +3,7 @@
 //! Each command is a process of its own, so that no thread of another one allocates while it counts.
 
 mod batches;
+mod crowd;
 mod loads;
 mod recording;
 mod replica;
@@ -25,8 +26,13 @@ async fn main() -> Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let counts = match arguments[..] {
-        ["record", folder, "batched_step", size] => {
-            batches::record(size.parse()?)?.write(folder)?;
+        [
+            "record",
+            folder,
+            load @ ("batched_step" | "crowded_step"),
+            size,
+        ] => {
+            batches::record(size.parse()?, load == "crowded_step")?.write(folder)?;
             json!({})
         }
         ["record", folder, load, size] => {

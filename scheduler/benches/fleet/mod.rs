@@ -44,7 +44,11 @@ impl Fleet {
     }
 
     pub fn attach_command() -> Command {
-        Command::Client(ClientCommand::Attach(Attach {
+        Command::Client(ClientCommand::Attach(Self::attach()))
+    }
+
+    pub fn attach() -> Attach {
+        Attach {
             session: None,
             process: ProcessId::new("p").unwrap(),
             worker: name("w"),
@@ -57,7 +61,26 @@ impl Fleet {
             protocol: Protocol::ENTITIES,
             entities: Vec::new(),
             capacity: None,
-        }))
+        }
+    }
+
+    pub fn start(run: RunId) -> Start {
+        Start {
+            run,
+            workflow: name("order"),
+            input: Bytes::from_static(b"1001"),
+            digest: Digest(1),
+            value_digest: None,
+            at: None,
+            timeout: None,
+            if_ended: IfEnded::ReturnResult,
+            signal: None,
+            attributes: Vec::new(),
+            warnings: Vec::new(),
+            parent: None,
+            request: None,
+            order: RunOrder::default(),
+        }
     }
 
     pub fn handle_attached(&mut self, reply: &Reply) {
@@ -85,22 +108,9 @@ impl Fleet {
         for nth in 0..self.width as u64 {
             let run = RunId::new(&format!("order-{}", self.started)).unwrap();
             self.started += 1;
-            commands.push(Command::Client(ClientCommand::Start(Start {
-                run: run.clone(),
-                workflow: name("order"),
-                input: Bytes::from_static(b"1001"),
-                digest: Digest(1),
-                value_digest: None,
-                at: None,
-                timeout: None,
-                if_ended: IfEnded::ReturnResult,
-                signal: None,
-                attributes: Vec::new(),
-                warnings: Vec::new(),
-                parent: None,
-                request: None,
-                order: RunOrder::default(),
-            })));
+            commands.push(Command::Client(ClientCommand::Start(Self::start(
+                run.clone(),
+            ))));
             commands.push(Command::Leader(LeaderCommand::GrantLease(GrantLease {
                 work: Work::Run(run.clone()),
                 session: self.session,
