@@ -81,3 +81,34 @@ def test_a_test_cluster_names_the_line_of_an_overdue_attempt(
         return await cx.step(call)
 
     assert output_of(holdfast, slow, call) == 2
+
+
+def test_a_busy_worker_does_not_end_for_an_attempt_whose_lease_has_passed_before_it_began(node: Node) -> None:
+    program = node.write("""
+        from holdfast._step.execution import Execution
+
+        begin = Execution._begin
+
+        def begin_late(execution):
+            if execution.attempt.number == 1:
+                execution.renew = lambda _: None  # they wait in the pipe, behind thousands of turns
+                execution.attempt._lease_end_ms = 0
+                while execution.overdue_checks < 10:
+                    time.sleep(0.05)
+            begin(execution)
+
+        Execution._begin = begin_late
+
+        @hf.step
+        def number(attempt: hf.Attempt) -> int:
+            return attempt.number
+
+        @hf.workflow
+        async def late(cx: hf.Cx) -> int:
+            return await cx.step(number)
+
+        hf.serve(late, number, queue="q")
+    """)
+    worker = node.serve(program)
+    assert node.run("late", "run").result(PATIENCE_S) == 2
+    assert worker.process.poll() is None

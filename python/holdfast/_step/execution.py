@@ -59,6 +59,8 @@ class Execution:
         assert step.function and step._signature, "a worker registers only steps with code"
         self.attempt = attempt
         self.is_async = is_async(replacement) if replacement else step._is_async
+        self.is_in_program = False
+        """Whether code of the program may be running for it. Under load, it can wait long before and after that."""
         self.overdue_checks = 0
         self.checks_since_stop = 0
         self.loop: asyncio.AbstractEventLoop | None = None
@@ -192,6 +194,7 @@ class Execution:
             inherit_variables(self._caller)
         current_attempt.set(self.attempt)
         self.attempt.check()
+        self.is_in_program = True
         self.attempt.inputs = self._read_inputs(self.attempt._input)
 
     @contextmanager
@@ -254,6 +257,7 @@ class Execution:
         log.debug("%s", _OUTCOMES.get(kind, kind))
         helpers = self.attempt._note_return()
         if helpers is None:
+            self.is_in_program = False
             return self._answer_after_last_piece(answer)
         pipe, call = self.attempt._pipe, self.attempt._call
         finish = partial(self._answer_after_last_piece, answer)

@@ -211,7 +211,8 @@ class Watchdog:
         blocker = execution.loop in self._probes and execution.loop and self._blocker_of(execution.loop)
         if blocker:
             self._end_process(f"{blocker}. So {overdue}")
-        self._end_process(f"{overdue}, and may run elsewhere by now; it is at {execution.place()}: {HOW_TO_STOP}")
+        if execution.is_in_program:
+            self._end_process(f"{overdue}, and may run elsewhere by now; it is at {execution.place()}: {HOW_TO_STOP}")
 
     def _check_stop(self, execution: Execution) -> None:
         attempt = execution.attempt
