@@ -197,8 +197,10 @@ test('a paused workflow keeps its starts until it is resumed', async ({ page }) 
 });
 
 test('many schedules have pages, and can be found by the beginning of their names', async ({ page }) => {
+  const input = { customer: 'ada', lines: [], delivery: 'Standard', review: false };
+  const schedule = { workflow: 'checkout', input, every: '1000d' };
   for (let number = 100; number <= 200; number++) {
-    await call(shop.api, '/schedules', { name: `bill-${number}`, workflow: 'checkout', every: '1000d' });
+    await call(shop.api, '/schedules', { name: `bill-${number}`, ...schedule });
   }
   await page.goto(`${shop.api}/schedules`);
   await page.getByRole('link', { name: 'Next schedules' }).click();
