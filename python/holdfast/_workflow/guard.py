@@ -50,7 +50,9 @@ _PRINT = Finding("print", "replays repeat it, so use logging")
 _SLEEP = Finding("time.sleep", "use `await asyncio.sleep(…)`")
 _THREAD = Finding("a thread")
 _OPEN_CONNECTION = Finding("a connection", "replays repeat what it sends, so move it into a step")
-_ENVIRONMENT = Finding("an environment variable", "a replay on another worker may get another value, so read it in a step")
+_ENVIRONMENT = Finding(
+    "an environment variable", "a replay on another worker may get another value, so read it in a step"
+)
 # These get only a warning, also in tests. A connection may carry metrics, and a table or a variable may never change.
 _TOLERATED = (_PRINT, _OPEN_CONNECTION, _ENVIRONMENT)
 
