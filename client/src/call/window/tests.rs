@@ -131,14 +131,18 @@ async fn refused_calls_take_turns_at_their_next_attempts_and_wait_for_no_result_
     let places = refused(&Window::new(), 10 * SIZE_MIN).await;
     assert!(!places.iter().any(Place::may_wait));
     let began = Instant::now();
-    join_all((places.iter()).map(|place| place.attempt(sleep(SECOND).map(Ok)))).await;
+    let commit = async || sleep(SECOND).map(Ok).await;
+    join_all(places.iter().map(|place| place.attempt(commit()))).await;
     assert_eq!(began.elapsed(), 10 * SECOND);
 }
 
 #[tokio::test(start_paused = true)]
 async fn calls_that_take_turns_leave_a_frozen_node_together() {
     let places = refused(&Window::new(), 10 * SIZE_MIN).await;
-    let frozen = || sleep(SECOND).map(|()| Err::<(), _>(Status::unavailable("no answer")));
+    let frozen = async || {
+        sleep(SECOND).await;
+        Err::<(), _>(Status::unavailable("no answer"))
+    };
     let began = Instant::now();
     join_all(places.iter().map(|place| place.attempt(frozen()))).await;
     assert_eq!(began.elapsed(), SECOND);
