@@ -170,8 +170,8 @@ test("a function that reads an environment variable gets a warning, and a librar
   t.after(() => delete process.env.REGION);
   const [library, variables] = [createRequire(import.meta.url)(file), process.env];
   assert.deepEqual([await bench.result(() => library.region()), bench.warnings], ["1", []]);
-  assert.equal(await bench.result(() => process.env.REGION), "1");
-  assertNames(bench.warnings.join(), "at PLACE it uses an environment variable", "bench.result(() => process.env");
+  await bench.result(() => assert.equal(process.env.REGION, "1"));
+  assertNames(bench.warnings.join(), "at PLACE it uses an environment variable", "assert.equal(process.env.REGION");
   assert.equal(process.env, variables);
 });
 
