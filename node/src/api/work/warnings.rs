@@ -1,4 +1,4 @@
-//! What a worker is told at its start about mistakes that only the leader can see.
+//! Warnings that a worker gets when it connects, about conflicts with other workers or with the settings.
 
 use holdfast_proto::forms::format_duration;
 use holdfast_raft::Freshness;
