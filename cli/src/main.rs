@@ -101,10 +101,10 @@ enum Command {
         after_help = "Examples:\n  holdfast dead-letter list\n  holdfast dead-letter retry account-ada salary-3"
     )]
     DeadLetter(commands::dead_letter::DeadLetter),
-    /// Pause and resume all runs of a workflow
+    /// See the errors and durations of a workflow, or pause it
     #[command(
         subcommand,
-        after_help = "Examples:\n  holdfast workflow pause import\n  holdfast workflow resume import"
+        after_help = "Examples:\n  holdfast workflow errors\n  holdfast workflow pause import"
     )]
     Workflow(commands::workflow::Workflow),
     /// Manage workflow versions

@@ -11,6 +11,23 @@ pub fn status(status: Status) -> String {
     status.to_string()
 }
 
+/// Writes a text such as `charge: [DECLINED] the card has expired`. Step and code may be empty.
+pub fn short_error(step: &str, code: &str, message: &str) -> String {
+    const CHARACTERS_MAX: usize = 80;
+    let step = (!step.is_empty()).then(|| format!("{step}: "));
+    let code = (!code.is_empty()).then(|| format!("[{code}] "));
+    let message = crate::output::one_line(message);
+    let mut text: String = step.into_iter().chain(code).chain([message]).collect();
+    if let Some((end, _)) = text.char_indices().nth(CHARACTERS_MAX) {
+        text.replace_range(end.., "…");
+    }
+    text
+}
+
+pub fn or_dash(text: &str) -> String {
+    if text.is_empty() { "-" } else { text }.to_owned()
+}
+
 /// A workflow with its version, such as `order@v2`. A child run has no version while it waits for the first worker of its
 /// workflow.
 pub fn workflow(name: &str, version: u32) -> String {

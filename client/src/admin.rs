@@ -58,6 +58,10 @@ macro_rules! calls {
 calls! {
     /// Lists the steps that are running or waiting, of all runs.
     list_steps(RunsClient.list_steps: v1::ListStepsRequest, CALL) -> v1::ListStepsReply;
+    /// Groups the errors of recent runs by their causes.
+    list_errors(RunsClient.list_errors: v1::ListErrorsRequest, CALL) -> v1::ListErrorsReply;
+    /// Says that the errors with one cause need no repair, or takes that back.
+    mark_cause(RunsClient.mark_cause: v1::MarkCauseRequest, CALL) -> v1::MarkCauseReply;
     /// Lists the requests of a run that have no outcome yet.
     list_requests(RequestsClient.list: v1::ListRequestsRequest, CALL) -> v1::ListRequestsReply;
     /// Takes back all requests with one name that are queued at a run.
@@ -72,6 +76,8 @@ calls! {
     list_workflows(WorkflowsClient.list: v1::ListWorkflowsRequest, CALL) -> v1::ListWorkflowsReply;
     /// Returns the JSON Schemas of the input of new runs of a workflow. A key that may only start runs may call it too.
     workflow_input(WorkflowsClient.get_input: v1::GetInputRequest, CALL) -> v1::GetInputReply;
+    /// Returns the durations of the runs and steps of a workflow, and its builds and rollouts.
+    workflow_history(WorkflowsClient.get_history: v1::GetHistoryRequest, CALL) -> v1::WorkflowHistory;
     /// Sets the version of a workflow that new runs use.
     set_current(WorkflowsClient.set_current: v1::SetCurrentRequest, CALL) -> v1::SetCurrentReply;
     /// Lets a share of the new runs use another version of a workflow.
@@ -97,6 +103,8 @@ calls! {
     drain_worker(WorkersClient.drain: v1::DrainWorkerRequest, CALL) -> v1::DrainWorkerReply;
     /// Lists the queues, with the runs and steps that wait in them.
     list_queues(QueuesClient.list: v1::ListQueuesRequest, CALL) -> v1::ListQueuesReply;
+    /// Lists what starts next: each schedule with its next time, and the runs that were started for later.
+    list_upcoming(SchedulesClient.list_upcoming: v1::ListUpcomingRequest, CALL) -> v1::ListUpcomingReply;
     /// Starts a run of a schedule. The id of the run contains the requested time, so requests with the same time start
     /// one run.
     trigger_schedule(SchedulesClient.trigger: v1::TriggerScheduleRequest, CALL) -> v1::RequestedRunsReply;

@@ -72,13 +72,14 @@ use values::With;
 
 /// The versions of the protocol that this host speaks.
 const PROTOCOLS: [u32; 2] = [1, 2];
-const FEATURES: [Feature; 6] = [
+const FEATURES: [Feature; 7] = [
     Feature::LookAhead,
     Feature::Reread,
     Feature::ShuttingDown,
     Feature::Watchdog,
     Feature::Overdue,
     Feature::Processes,
+    Feature::Builds,
 ];
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// How often the host checks that its guest exists, and which leases to renew. A fork of the guest may keep the pipe open.
@@ -127,6 +128,8 @@ pub(crate) enum Feature {
     Overdue,
     /// The host ends processes, with calls and as a command.
     Processes,
+    /// A worker may have a `build`.
+    Builds,
 }
 
 #[derive(Deserialize)]

@@ -113,6 +113,11 @@ keys! {
     177 => Delayed(run, key),
     178 => UnindexedFrom,
     190 => Leftover(run, request, name, number),
+    200 => Build(arrived, queue, name),
+    201 => Rollouts(workflow),
+    202 => CauseMarks(workflow),
+    203 => Durations(workflow, span, slot),
+    204 => DurationsUpTo,
 }
 
 pub fn encode(key: &Key) -> Bytes {

@@ -9,6 +9,7 @@ mod fields;
 pub mod access;
 mod dead_letters;
 mod entities;
+mod history;
 pub mod keys;
 pub mod log;
 mod reader;

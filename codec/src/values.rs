@@ -8,8 +8,8 @@ use holdfast_scheduler::{
     entry::{KeyHash, NodeSecret},
     ids::{
         AdvanceNo, BatchPlace, DeliveryNo, Digest, Epoch, FeatureLevel, Fence, Generation,
-        LimitName, Name, NodeId, OperationNo, ParentSpan, PayloadId, Priority, ProcessId, Protocol,
-        RequestId, RunId, Seq, SerialKey, SessionId, Tenant, Token, Version,
+        LimitName, LogIndex, Name, NodeId, OperationNo, ParentSpan, PayloadId, Priority, ProcessId,
+        Protocol, RequestId, RunId, Seq, SerialKey, SessionId, Tenant, Token, Version,
     },
     time::{Millis, Timestamp},
     values::named_key::KeyName,
@@ -169,6 +169,7 @@ newtypes!(
     OperationNo,
     KeyHash,
     KeyName,
+    LogIndex,
     Millis,
     NodeId,
     NodeSecret,

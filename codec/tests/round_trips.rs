@@ -92,6 +92,7 @@ fn read_as_requests(bytes: &[u8]) {
         v1::Emit => wire::streams::emit;
         v1::SetRampRequest => wire::ramp;
         v1::SetPausedRequest => wire::pause_workflow;
+        v1::MarkCauseRequest => wire::lists::mark_cause;
         v1::RetireVersionRequest => wire::retire;
         v1::RestartRequest => wire::restart;
         v1::Return => |returned| wire::return_leases(returned, SessionId(1));
@@ -229,7 +230,9 @@ proptest! {
             Key::MergedStart(_) => MergedStartRow, Key::NumberedStart(..) => NumberedStartRow,
             Key::NoticePace(_) => NoticePaceRow, Key::DeadLetter(..) => DeadLetterRow, Key::LetterSender(..) => LetterSenderRow,
             Key::RetrySweep => RetrySweepRow, Key::Losses(_) => LossesRow, Key::LossCounts(_) => LossCountsRow,
-            Key::UnindexedFrom => OutgoingKey, Key::Leftover(..) => LeftoverRow
+            Key::UnindexedFrom => OutgoingKey, Key::Leftover(..) => LeftoverRow, Key::Build(..) => BuildRow,
+            Key::Rollouts(_) => RolloutsRow, Key::CauseMarks(_) => CauseMarksRow,
+            Key::Durations(..) => WorkflowDurations, Key::DurationsUpTo => DurationsUpToRow
         }
     }
 

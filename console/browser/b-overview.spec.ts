@@ -117,7 +117,7 @@ test('a row does not turn green if its runs are cancelled or fail', async ({ pag
   await shop.expectStatus('declined', 'failed');
   await nextReading(page);
   await expect(rows(page)).toHaveText([/CARD_DECLINED the bank said no.*1 run of checkout failed/]);
-  await expect(page.locator('.summary')).toHaveText('No open runs. 1 failed in the last 15 minutes.');
+  await expect(page.locator('.summary')).toHaveText('No open runs. 1 failed run is left to repair.');
 });
 
 test('long errors take two lines, and each row of the Errors page leads to exactly its runs', async ({

@@ -277,7 +277,7 @@ test('the keyboard is enough to filter, select and restart', async ({ page }) =>
   await page.keyboard.press('Backspace');
   await expect(page).toHaveURL(/\/runs$/);
   await page.keyboard.type('kim');
-  await expect(page.getByRole('option', { selected: true })).toHaveText('ID or error with “kim”');
+  await expect(page.getByRole('option', { selected: true })).toHaveText('ID, error or attribute with “kim”');
   await expect(page.getByRole('option', { name: 'customer=kim' })).toBeVisible();
   for (const key of ['ArrowDown', 'Enter', 'Tab']) await page.keyboard.press(key);
   await expect(rows(page)).toHaveText(['kim-3', 'kim-2', 'kim-1']);

@@ -17,6 +17,7 @@ const WORKER = join(process.env.HOLDFAST_EXAMPLES ?? join(dirname(PROGRAM), 'exa
 const HOST = join(dirname(PROGRAM), 'holdfast-host');
 const TRIPS = fileURLToPath(new URL('trips.py', import.meta.url));
 const BOOKS = fileURLToPath(new URL('books.py', import.meta.url));
+const STORE = fileURLToPath(new URL('store.py', import.meta.url));
 const DESK = fileURLToPath(new URL('desk.py', import.meta.url));
 const PYTHON_PACKAGE = fileURLToPath(new URL('../../python', import.meta.url));
 const PYTHON_VARIABLES = { PYTHONPATH: PYTHON_PACKAGE, HOLDFAST_HOST: HOST };
@@ -121,6 +122,12 @@ export class Shop {
   async startBookWorker(capacity?: number) {
     const options = capacity ? [String(capacity)] : [];
     await this.addWorker('python3', ['-B', BOOKS, ...options], PYTHON_VARIABLES);
+  }
+
+  /** Replaces all workers by one of `store.py`, and returns once the cluster knows it. */
+  async deployStore(build: string, code: 'good' | 'bad') {
+    await this.stopWorkers();
+    await this.addWorker('python3', ['-B', STORE, code], { ...PYTHON_VARIABLES, HOLDFAST_BUILD: build });
   }
 
   private async addWorker(program: string, options: string[], variables = {}) {

@@ -30,6 +30,7 @@ import { SchedulePage } from './pages/schedule';
 import { SchedulesPage } from './pages/schedules';
 import { SignInPage } from './pages/sign-in';
 import { StartPage } from './pages/start';
+import { UpcomingPage } from './pages/upcoming';
 import { WorkersPage } from './pages/workers';
 import { WorkflowPage } from './pages/workflow';
 import { WorkflowsPage } from './pages/workflows';
@@ -64,6 +65,7 @@ export function App() {
           <Route path={href('/limits')} component={LimitsPage} />
           <Route path={href('/schedules')} component={SchedulesPage} />
           <Route path={href('/schedules/:name')} component={SchedulePage} />
+          <Route path={href('/upcoming')} component={UpcomingPage} />
           <Route path={href('/workflows')} component={WorkflowsPage} />
           <Route path={href('/workflows/:name')} component={WorkflowPage} />
           <Route path={href('/cluster')} component={ClusterPage} />

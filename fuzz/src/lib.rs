@@ -68,6 +68,7 @@ pub fn check_message(kind: u8, bytes: &[u8]) {
         v1::Emit => wire::streams::emit, ClientCommand::Emit;
         v1::SetRampRequest => wire::ramp, ClientCommand::RampVersion;
         v1::SetPausedRequest => wire::pause_workflow, ClientCommand::PauseWorkflow;
+        v1::MarkCauseRequest => wire::lists::mark_cause, ClientCommand::MarkCause;
         v1::RetireVersionRequest => wire::retire, ClientCommand::RetireVersion;
         v1::RestartRequest => wire::restart, ClientCommand::RestartRun;
     }

@@ -7,6 +7,8 @@ pub mod catalogue;
 #[cfg(not(holdfast_sim))]
 pub mod counters;
 #[cfg(not(holdfast_sim))]
+pub mod durations;
+#[cfg(not(holdfast_sim))]
 pub mod gauges;
 pub mod labels;
 #[cfg(not(holdfast_sim))]

@@ -77,7 +77,7 @@ use crate::{
     events::Events,
     leader::{ApiPulse, NodeContext},
     machine::{Engine, tap::Tap},
-    metrics::{counters, recorder},
+    metrics::{counters, durations, recorder},
     partitions::{
         Partitions,
         groups::{GroupHandles, follow_groups},
@@ -531,6 +531,11 @@ impl Node {
         self.spawn(clock_rate::follow(Arc::clone(&self.api), stopped.clone()));
         self.spawn(recorder::upkeep(stopped.clone()));
         self.spawn(counters::follow(
+            Arc::clone(&self.partitions),
+            Arc::clone(&self.api.events),
+            stopped.clone(),
+        ));
+        self.spawn(durations::follow(
             Arc::clone(&self.partitions),
             Arc::clone(&self.api.events),
             stopped.clone(),

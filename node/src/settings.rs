@@ -9,6 +9,7 @@ mod dump;
 pub mod kept;
 mod keys;
 mod log_filter;
+pub mod logs_link;
 mod reader;
 pub mod sign_in;
 pub mod sites;

@@ -30,6 +30,10 @@ def _rank(file: str) -> int:
     return 2 if file.startswith(_OWN) else 0
 
 
+def is_file_of_program(file: str) -> bool:
+    return _rank(file) == 0
+
+
 def is_in_program(frame: FrameType) -> bool:
     return _rank(frame.f_code.co_filename) == 0
 

@@ -12,6 +12,7 @@ use crate::{
         cluster::{become_leader, change_keys, jump_clock, set_setting},
         deploys::{deploy, diverged_runs, move_run, pause_workflow, ramp_version, retire_version},
         entities,
+        history::{mark_cause, record_durations},
         leases::{attach, expire_leases, grant_lease, return_leases, room},
         limits::{admit_waiters, set_limit},
         requests::{dead_letters, outgoing, request},
@@ -174,6 +175,7 @@ fn apply_client_command<R: Rows>(
         ClientCommand::PauseWorkflow(pause) => {
             on_cluster(context, command, pause, pause_workflow::apply)
         }
+        ClientCommand::MarkCause(mark) => on_cluster(context, command, mark, mark_cause::apply),
         ClientCommand::RetireVersion(retire) => {
             on_cluster(context, command, retire, retire_version::apply)
         }
@@ -215,6 +217,9 @@ fn apply_leader_command<R: Rows>(
             Ok(Reply::Done)
         }),
         LeaderCommand::JumpClock(to) => context.with_savepoint(|c| jump_clock::apply(c, *to)),
+        LeaderCommand::RecordDurations(record) => {
+            context.with_savepoint(|context| record_durations::apply(context, record))
+        }
     }
 }
 

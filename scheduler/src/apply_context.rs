@@ -411,6 +411,7 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
             kept_longer: Millis(0),
             end,
             failed_step,
+            failed_function: run.step_failures.function.clone(),
             journal_rows: run.journal.next_seq,
             failure_rows: run.step_failures.rows,
             // After a newer lease, not even a repeat of the old Advance gets its reply.

@@ -207,3 +207,14 @@ pub const LEFTOVERS_MAX: usize = 10_000;
 pub const LEFTOVER_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// A leftover keeps its input only to show it to people.
 pub const LEFTOVER_INPUT_BYTES_MAX: usize = 4 * 1024;
+
+/// The builds that a partition remembers, of all queues together.
+pub const BUILDS_MAX: usize = 1_000;
+/// The rollouts that a workflow remembers.
+pub const ROLLOUTS_MAX: usize = 50;
+/// The causes of errors of one workflow that have a mark.
+pub const CAUSE_MARKS_MAX: usize = 200;
+/// The steps of one workflow that have durations of their own in an interval.
+pub const STEPS_WITH_DURATIONS_MAX: usize = 100;
+/// The queues of these steps that are remembered.
+pub const QUEUES_WITH_DURATIONS_MAX: usize = 20;

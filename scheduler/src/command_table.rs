@@ -9,13 +9,13 @@ use crate::{
     commands::{calls::idempotency::digest, starts::change_schedule::digest_of},
     entry::{
         AnswerKind, ChangeDeadLetters, ChangePeople, ChangeRun, ChangeSchedule, Choice,
-        ClientCommand, CompleteStep, EntityRepair, KeyChange, LetterAction, LimitSpec, MoveRun,
-        PauseWorkflow, PeopleChange, RampVersion, RepairEntity, RestartRun, RetryNow,
+        ClientCommand, CompleteStep, EntityRepair, KeyChange, LetterAction, LimitSpec, MarkCause,
+        MoveRun, PauseWorkflow, PeopleChange, RampVersion, RepairEntity, RestartRun, RetryNow,
         ScheduleChange, SetLimit, StatedOutcome,
     },
     ids::{Digest, FeatureLevel, Name, RequestId, RunId, Version},
     large_payload, levels,
-    values::cluster_call::ClusterPart,
+    values::{cause_mark::Mark, cluster_call::ClusterPart},
 };
 
 impl ClientCommand {
@@ -49,6 +49,7 @@ impl ClientCommand {
                 .with_version(retire.version, CallKind::RetireVersion, retire.request.as_ref()).frees_space(),
             Self::RampVersion(ramp) => of_ramp(ramp),
             Self::PauseWorkflow(pause) => of_pause(pause).frees_space(),
+            Self::MarkCause(mark) => of_mark(mark),
             Self::SetLimit(set) => of_limit(set).frees_space(),
             Self::SetSetting(set) => of_part("set-setting", ClusterPart::Setting(set.name.clone()))
                 .recorded(set.value.as_str())
@@ -135,6 +136,7 @@ pub enum CallKind {
     UpdateSchedule = 33,
     PauseWorkflow = 34,
     ResumeWorkflow = 35,
+    MarkCause = 36,
 }
 
 /// A change of a run that needs nothing but a reason. All layers handle these alike, so a new one needs little more
@@ -309,6 +311,18 @@ fn of_pause(pause: &PauseWorkflow) -> CommandInfo<'_> {
     of_workflow(name, &pause.workflow)
         .recorded("")
         .once(kind, pause.request.as_ref(), &[])
+}
+
+fn of_mark(command: &MarkCause) -> CommandInfo<'_> {
+    let mark = command.mark.map_or("none", Mark::name);
+    let detail = format!("{}: {mark}", command.cause);
+    of_workflow("mark-cause", &command.workflow)
+        .once(
+            CallKind::MarkCause,
+            command.request.as_ref(),
+            &[detail.as_bytes()],
+        )
+        .recorded(detail)
 }
 
 fn of_limit(set: &SetLimit) -> CommandInfo<'_> {

@@ -10,6 +10,7 @@ pub mod calls;
 pub mod cluster;
 pub mod deploys;
 pub mod entities;
+pub mod history;
 pub mod leases;
 pub mod limits;
 pub mod requests;

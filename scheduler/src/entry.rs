@@ -6,6 +6,7 @@
 
 mod deploys;
 mod entities;
+mod history;
 mod leader_commands;
 mod operations;
 mod schedules;
@@ -22,6 +23,7 @@ pub use self::{
         ChangeDeadLetters, Commit, EntityRepair, EntitySpec, HandledRequest, LetterAction,
         RepairEntity, RequestSpec, SettleOutgoing, StateChange,
     },
+    history::{MarkCause, RecordDurations},
     leader_commands::{
         AdmitWaiters, CollectExpiredRuns, ExpireLeases, GrantLease, Work, WorkflowCutoff,
     },
@@ -178,6 +180,7 @@ pub enum ClientCommand {
     ChangeDeadLetters(ChangeDeadLetters),
     SettleOutgoing(SettleOutgoing),
     PauseWorkflow(PauseWorkflow),
+    MarkCause(MarkCause),
 }
 
 /// Changes the list of API keys.
@@ -292,6 +295,7 @@ pub enum LeaderCommand {
     TidyLimits(Vec<LimitName>),
     /// Moves the group clock forward to this time, which no node has measured. Ages leave this out.
     JumpClock(Timestamp),
+    RecordDurations(RecordDurations),
 }
 
 /// Starts a run, or attaches to the run that has this id and the same input.

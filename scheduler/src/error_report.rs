@@ -1,14 +1,18 @@
 //! Groups the errors and the losses of runs by their causes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, btree_map::Entry};
 
 use crate::{
     commands::restarts::earlier_failures::{FirstFailure, first_failure},
     ids::{Name, RunId},
     reply::Status,
-    rows::{Fault, ReadRows, StatusClass},
+    rows::{Fault, ReadRows, StatusClass, TypedRows},
     time::Timestamp,
-    values::cause::Cause,
+    values::{
+        build::FailedBuild,
+        cause::Cause,
+        cause_mark::{CauseMark, Mark, mark_of},
+    },
     views::{self, AnyRun, Filter, RunError},
 };
 
@@ -20,10 +24,13 @@ const CLASSES: [(StatusClass, usize); 7] = [
     (StatusClass::Paused, 5_000),
     (StatusClass::Quarantined, 1_000),
     (StatusClass::Undoing, 1_000),
-    (StatusClass::Failed, 1_000),
+    (StatusClass::Failed, 5_000),
     (StatusClass::Live, 1_000),
     (StatusClass::Completed, 1_000),
 ];
+
+/// No older failed runs are checked after this many without a mark. So expected errors hide fewer others.
+const UNMARKED_FAILURES_MAX: usize = 1_000;
 
 /// The runs that are checked of each of the two classes with losses.
 const WITH_LOSSES_MAX: usize = 5_000;
@@ -68,6 +75,12 @@ pub struct ErrorGroup {
     pub next_try: Option<Timestamp>,
     /// The run with the newest error.
     pub example: RunId,
+    /// The run with the first error.
+    pub first_run: RunId,
+    /// The build on which that error has occurred.
+    pub build: Option<FailedBuild>,
+    /// The mark that applies to the newest error.
+    pub mark: Option<Mark>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -83,8 +96,13 @@ impl ErrorReport {
     pub fn read<R: ReadRows + ?Sized>(rows: &R, filter: &Filter) -> Result<Self, Fault> {
         let has_retrying_index = views::has_retrying_index(rows)?;
         let (mut report, mut checked) = (Self::default(), BTreeSet::new());
+        let mut marks = Marks {
+            rows,
+            by_workflow: BTreeMap::new(),
+        };
         for (class, max) in CLASSES {
             let mut ids = views::newest_of_class(rows, class, max + 1)?;
+            let mut unmarked = 0;
             // Earlier failures are an addition, because they need no attention.
             let is_addition =
                 class == StatusClass::Completed || class == StatusClass::Live && has_retrying_index;
@@ -92,6 +110,10 @@ impl ErrorReport {
             ids.truncate(max);
             ids.retain(|id| checked.insert(id.clone()));
             for id in ids {
+                if class == StatusClass::Failed && unmarked == UNMARKED_FAILURES_MAX {
+                    report.has_more = true;
+                    break;
+                }
                 report.checked_runs += u64::from(class != StatusClass::Completed);
                 let run = views::run(rows, &id)?;
                 let Some(run) = run.filter(|run| filter.has_workflow(run.workflow())) else {
@@ -100,11 +122,30 @@ impl ErrorReport {
                 if let Some(failure) = first_failure(rows, &run)? {
                     report.add_earlier_failure(&id, &run, failure);
                 }
-                report.add_run(&id, &run, filter.reader.hides_quotes);
+                let errors = views::errors(&run, filter.reader.hides_quotes);
+                unmarked += usize::from(!marks.covers(run.workflow(), &errors)?);
+                report.add_run(&id, &run, errors);
             }
         }
+        report.add_builds(rows)?;
         report.add_losses(rows, filter)?;
+        for (kind, group) in &mut report.groups {
+            if let Subject::Cause(cause) = kind.subject {
+                group.mark = mark_of(marks.of(&kind.workflow)?, cause, group.last);
+            }
+        }
         Ok(report)
+    }
+
+    fn add_builds<R: ReadRows + ?Sized>(&mut self, rows: &R) -> Result<(), Fault> {
+        for (kind, group) in &mut self.groups {
+            if let Subject::Cause(_) = kind.subject
+                && let Some(run) = views::run(rows, &group.first_run)?
+            {
+                group.build = views::first_failed_build(rows, &run, kind.step.as_ref())?;
+            }
+        }
+        Ok(())
     }
 
     fn add_losses<R: ReadRows + ?Sized>(&mut self, rows: &R, filter: &Filter) -> Result<(), Fault> {
@@ -141,9 +182,9 @@ impl ErrorReport {
         }
     }
 
-    fn add_run(&mut self, id: &RunId, run: &AnyRun, hides_quotes: bool) {
+    fn add_run(&mut self, id: &RunId, run: &AnyRun, errors: Vec<RunError>) {
         let mut of_run = Self::default();
-        for error in views::errors(run, hides_quotes) {
+        for error in errors {
             of_run.add(ErrorKind::of(run, &error), ErrorGroup::of(id, error));
         }
         let is = |status| u64::from(run.status() == status);
@@ -185,11 +226,36 @@ impl ErrorReport {
         known.failed += group.failed;
         known.dead_letters += group.dead_letters;
         known.dropped += group.dropped;
-        known.first = known.first.min(group.first);
+        if group.first < known.first {
+            (known.first, known.first_run, known.build) =
+                (group.first, group.first_run, group.build);
+        }
         known.next_try = known.next_try.into_iter().chain(group.next_try).min();
         if group.last > known.last {
             (known.last, known.message, known.example) = (group.last, group.message, group.example);
+            known.mark = group.mark;
         }
+    }
+}
+
+/// Reads the marks of each workflow once.
+struct Marks<'a, R: ?Sized> {
+    rows: &'a R,
+    by_workflow: BTreeMap<Name, Vec<CauseMark>>,
+}
+
+impl<R: ReadRows + ?Sized> Marks<'_, R> {
+    fn of(&mut self, workflow: &Name) -> Result<&[CauseMark], Fault> {
+        Ok(match self.by_workflow.entry(workflow.clone()) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => new.insert(self.rows.cause_marks(workflow)?.unwrap_or_default()),
+        })
+    }
+
+    fn covers(&mut self, workflow: &Name, errors: &[RunError]) -> Result<bool, Fault> {
+        let marks = self.of(workflow)?;
+        let is_marked = |error: &RunError| mark_of(marks, error.cause, error.last).is_some();
+        Ok(errors.iter().all(is_marked))
     }
 }
 
@@ -221,6 +287,9 @@ impl ErrorGroup {
             last: at,
             next_try: None,
             example: run.clone(),
+            first_run: run.clone(),
+            build: None,
+            mark: None,
         }
     }
 

@@ -358,3 +358,9 @@ pub const MISSING_ROLLOUT_WARNING: FeatureLevel = RELEASE_0_6_0;
 pub const MANY_SCHEDULES: FeatureLevel = RELEASE_0_6_0;
 /// Workflows can be paused (`PauseWorkflow`).
 pub const PAUSED_WORKFLOWS: FeatureLevel = RELEASE_0_6_0;
+/// Sessions and failures have the builds of their workers. Partitions remember builds and rollouts.
+pub const BUILDS: FeatureLevel = RELEASE_0_6_0;
+/// The leader records the durations of runs and attempts (`RecordDurations`).
+pub const DURATIONS: FeatureLevel = RELEASE_0_6_0;
+/// People can mark causes of errors (`MarkCause`).
+pub const CAUSE_MARKS: FeatureLevel = RELEASE_0_6_0;

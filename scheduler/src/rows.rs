@@ -10,8 +10,8 @@ use bytes::Bytes;
 use crate::{
     entry::CallKind,
     ids::{
-        BatchPlace, Digest, Fence, Generation, LimitName, Name, OperationNo, PayloadId, RequestId,
-        RunId, Seq, SessionId, Ticket, Token, Version,
+        BatchPlace, Digest, Fence, Generation, LimitName, LogIndex, Name, OperationNo, PayloadId,
+        RequestId, RunId, Seq, SessionId, Ticket, Token, Version,
     },
     reply::{JournalRow, Status},
     time::Timestamp,
@@ -20,7 +20,10 @@ use crate::{
         api_keys::ApiKeys,
         attribute::Attribute,
         audit::AuditRecord,
+        build::{Build, Rollout},
+        cause_mark::CauseMark,
         cluster_call::{ClusterCall, ClusterPart, Day},
+        durations::{Span, WorkflowDurations},
         ended_runs::EndedRuns,
         failed_attempt::FailedAttempt,
         leftover::Leftover,
@@ -178,6 +181,16 @@ pub enum Key {
     UnindexedFrom,
     /// What earlier tries of a run or of one of its requests have left, by name and in order. A run has `Leftover::no_request`.
     Leftover(RunId, RequestId, Name, u32),
+    /// A build by its arrival, its queue and its name.
+    Build(Timestamp, Name, Name),
+    /// When new runs of a workflow have begun to take which version, the earliest first.
+    Rollouts(Name),
+    /// The marked causes of the errors of a workflow, the earliest mark first.
+    CauseMarks(Name),
+    /// The durations of a workflow in this slot of a span.
+    Durations(Name, Span, u32),
+    /// The last log entry whose durations are recorded.
+    DurationsUpTo,
 }
 
 /// For errors, which get into logs: without the value of an attribute.
@@ -321,6 +334,11 @@ pub enum Row {
     LossCounts(Arc<LossCounts>),
     UnindexedFrom(OutgoingKey),
     Leftover(Arc<Leftover>),
+    Build(Arc<Build>),
+    Rollouts(Vec<Rollout>),
+    CauseMarks(Vec<CauseMark>),
+    Durations(Arc<WorkflowDurations>),
+    DurationsUpTo(LogIndex),
 }
 
 /// This replica cannot continue: it cannot decode a row, or does not know a command or a level.
@@ -449,6 +467,11 @@ impl KeyRange {
             (Key::Delayed(a, x), Key::Delayed(b, y)) => (a == b, x == y),
             (Key::UnindexedFrom, Key::UnindexedFrom) => (true, true),
             (Key::Leftover(a, x, ..), Key::Leftover(b, y, ..)) => (a == b, x == y),
+            (Key::Build(a, x, _), Key::Build(b, y, _)) => (a == b, x == y),
+            (Key::Rollouts(a), Key::Rollouts(b)) => (a == b, true),
+            (Key::CauseMarks(a), Key::CauseMarks(b)) => (a == b, true),
+            (Key::Durations(a, x, _), Key::Durations(b, y, _)) => (a == b, x == y),
+            (Key::DurationsUpTo, Key::DurationsUpTo) => (true, true),
             _ => return false, // of another kind
         };
         match self.depth {
@@ -581,6 +604,11 @@ typed! {
     losses(run: &RunId) -> Losses(Arc<Losses>) = Key::Losses(run.clone());
     loss_counts(workflow: &Name) -> LossCounts(Arc<LossCounts>) = Key::LossCounts(workflow.clone());
     unindexed_from() -> UnindexedFrom(OutgoingKey) = Key::UnindexedFrom;
+    rollouts(workflow: &Name) -> Rollouts(Vec<Rollout>) = Key::Rollouts(workflow.clone());
+    cause_marks(workflow: &Name) -> CauseMarks(Vec<CauseMark>) = Key::CauseMarks(workflow.clone());
+    durations(workflow: &Name, span: Span, slot: u32) -> Durations(Arc<WorkflowDurations>)
+        = Key::Durations(workflow.clone(), span, slot);
+    durations_up_to() -> DurationsUpTo(LogIndex) = Key::DurationsUpTo;
     sweeps() -> Sweeps(Vec<Sweep>) = Key::Sweeps;
     outgoing(key: OutgoingKey) -> Outgoing(Arc<OutgoingRequest>) = Key::Outgoing(key);
     key_round(run: &RunId, name: KeyName) -> Count(u32) = Key::KeyRound(run.clone(), name);

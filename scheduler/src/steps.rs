@@ -83,6 +83,8 @@ pub struct StepView {
     pub since: Option<Timestamp>,
     /// The name of the worker that executes it.
     pub worker: Option<Name>,
+    /// The build of that worker.
+    pub build: Option<Name>,
 }
 
 /// A page begins after this step.
@@ -123,7 +125,8 @@ pub fn list<R: ReadRows + ?Sized>(
     for step in &mut page {
         if let Some((session, _)) = step.open.lease {
             let session = rows.session(session)?;
-            step.worker = session.map(|session| session.worker.clone());
+            step.worker = session.as_ref().map(|session| session.worker.clone());
+            step.build = session.and_then(|session| session.build.clone());
         }
     }
     Ok((page, next))
@@ -137,6 +140,7 @@ fn steps_of(run: &Run, filter: StepFilter, now: Timestamp) -> Vec<StepView> {
         version: run.version,
         since: attempts.state.since(),
         worker: None,
+        build: None,
         item: run.item_position(open.operation),
         open,
         undoes,

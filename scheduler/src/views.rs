@@ -5,6 +5,7 @@
 
 mod children;
 mod dead_letters;
+mod durations;
 mod ended_runs;
 mod limits;
 mod open_operations;
@@ -17,6 +18,7 @@ mod run_filter;
 mod run_indexes;
 mod run_lists;
 mod streams;
+mod upcoming;
 mod workflows;
 
 use std::sync::Arc;
@@ -42,6 +44,7 @@ pub use self::{
     dead_letters::{
         LetterFilter, LetterStart, LetterView, dead_letters, dead_letters_of, delayed_requests,
     },
+    durations::{History, Series, Slowdown},
     ended_runs::ended_runs,
     limits::{LimitView, leave_out_keys, limit, limits, limits_after, limits_of_open_steps},
     open_operations::{ItemCounts, OpenView, attempt_state, open_operations, undo_state},
@@ -49,10 +52,11 @@ pub use self::{
     questions::{QuestionStart, QuestionView, question, questions, questions_of},
     requests::{RequestCounts, RequestView, awaited_runs, request, request_counts, scan_outgoing},
     run_counts::{Counter, Counts, EndedCounts, VersionCounts},
-    run_errors::{RunError, errors, losses},
+    run_errors::{RunError, errors, first_failed_build, losses},
     run_filter::{ErrorFilter, Filter, Reader, TimeRange},
     run_lists::{PageStart, count_paused, list, list_any},
     streams::{Gone, StreamPage, read_stream},
+    upcoming::{Upcoming, UpcomingPage, UpcomingStart, upcoming_runs, upcoming_schedules},
     workflows::{MissingWorkflow, WorkflowView, missing_workflows, unknown_workflow, workflows},
 };
 pub(crate) use self::{

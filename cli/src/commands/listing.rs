@@ -69,6 +69,9 @@ pub struct Filter {
     /// Only runs with this text in their id or error message
     #[arg(long, hide_short_help = true, value_parser = NonEmptyStringValueParser::new())]
     text: Option<String>,
+    /// Only runs with this text in their id, error message, tenant or any attribute
+    #[arg(long, hide_short_help = true, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
+    search: Option<String>,
 }
 
 #[derive(Clone)]
@@ -88,7 +91,7 @@ type AddFilter<T> = fn(Runs, T) -> Runs;
 impl Filter {
     /// The flags with a text as their value.
     fn texts(&self) -> impl Iterator<Item = (&str, &str, AddFilter<&str>)> {
-        let flags: [(_, _, AddFilter<&str>); 8] = [
+        let flags: [(_, _, AddFilter<&str>); 9] = [
             ("activity", &self.activity, |runs, _| runs.retrying()),
             ("workflow", &self.workflow, Runs::workflow),
             ("tenant", &self.tenant, Runs::tenant),
@@ -97,6 +100,7 @@ impl Filter {
             ("code", &self.code, Runs::code),
             ("cause", &self.cause, Runs::cause),
             ("text", &self.text, Runs::text),
+            ("search", &self.search, Runs::search),
         ];
         let flags = flags.into_iter();
         flags.filter_map(|(flag, value, add)| Some((flag, value.as_deref()?, add)))
@@ -126,6 +130,7 @@ impl Filter {
             &self.code,
             &self.cause,
             &self.text,
+            &self.search,
         ];
         flags.iter().any(|flag| flag.is_some())
     }

@@ -14,6 +14,7 @@ use self::{
     show::waiting_runs,
 };
 use crate::{
+    commands::listing::Limit,
     output::{self, Failure, shell_operand},
     settings::Globals,
     time,
@@ -34,6 +35,11 @@ pub enum Schedule {
     /// List schedules with their next time
     #[command(after_help = "Examples:\n  holdfast schedule list\n  holdfast schedule list -o json")]
     List,
+    /// List what starts next, including runs that were started for later
+    #[command(
+        after_help = "Examples:\n  holdfast schedule upcoming\n  holdfast schedule upcoming --limit 10"
+    )]
+    Upcoming(Limit),
     /// Show a schedule with its next ten times and its last ten runs
     #[command(
         after_help = "Examples:\n  holdfast schedule show daily\n  holdfast schedule show daily -o json"
@@ -94,6 +100,7 @@ impl Schedule {
             Self::Create(create) => create.call(&client, format).await,
             Self::Update(update) => update.call(&client, format).await,
             Self::List => show::list(&client, format).await,
+            Self::Upcoming(limit) => show::upcoming(&client, &limit, format).await,
             Self::Show(Named { name }) => {
                 let schedule = client.schedule(name).describe().await?;
                 show::show(&schedule, format);

@@ -1,6 +1,6 @@
 //! `holdfast step`: lists unfinished steps and failed attempts, and sets the outcome of steps in place of their workers.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use clap::builder::NonEmptyStringValueParser;
 use holdfast::{Client, ClientError, Status, wire};
@@ -136,11 +136,14 @@ impl Step {
                 generation,
             } => {
                 let history = generation.of(&run.find(&client).await?);
-                print_attempts(
-                    globals.output,
-                    history.failed_attempts().await?,
-                    step.as_deref(),
-                );
+                let attempts = history.failed_attempts().await?;
+                if globals.output == Format::Table && !attempts.is_empty() {
+                    let rows = history.journal_from(0, false).await?;
+                    failed_items(&rows, step.as_deref())
+                        .iter()
+                        .for_each(output::print);
+                }
+                print_attempts(globals.output, attempts, step.as_deref());
                 Ok(())
             }
             Self::Complete {
@@ -252,6 +255,33 @@ fn cells(info: &wire::StepInfo) -> Vec<String> {
     ]
 }
 
+/// A line for each item of a map that has failed for good. Retries of other items may have pushed its attempts out.
+fn failed_items(rows: &[wire::JournalRow], step: Option<&str>) -> Vec<String> {
+    let intents = rows.iter().flat_map(|row| &row.intents);
+    let maps: BTreeMap<u32, &str> = intents
+        .filter_map(|intent| match &intent.kind {
+            Some(wire::intent::Kind::Map(map)) => {
+                Some((intent.entry, map.step.as_ref()?.step.as_str()))
+            }
+            _ => None,
+        })
+        .collect();
+    let mut lines = Vec::new();
+    for items in rows.iter().filter_map(|row| row.items.as_ref()) {
+        let name = maps.get(&items.entry).copied().unwrap_or_default();
+        for outcome in &items.outcomes {
+            let is_wanted =
+                step.is_none_or(|step| step == name || step == format!("#{}", outcome.entry));
+            if is_wanted && let Some(wire::outcome::Kind::Failed(failure)) = &outcome.kind {
+                let item = outcome.entry.saturating_sub(items.entry + 1);
+                let error = words::short_error(name, &failure.code, &failure.message);
+                lines.push(output::escaped(&format!("item {item} failed  {error}")));
+            }
+        }
+    }
+    lines
+}
+
 /// Prints all failed attempts, or those of a step that is named by its name or its number.
 fn print_attempts(format: Format, mut attempts: Vec<wire::FailedAttempt>, step: Option<&str>) {
     if let Some(step) = step {
@@ -266,9 +296,14 @@ fn print_attempts(format: Format, mut attempts: Vec<wire::FailedAttempt>, step: 
         }
     }
     let header = [
-        "STEP", "NUMBER", "ATTEMPT", "STARTED", "TOOK", "WAIT", "WORKER", "CODE", "ERROR",
+        "STEP", "NUMBER", "ATTEMPT", "STARTED", "TOOK", "WAIT", "WORKER", "BUILD", "CODE", "ERROR",
     ];
     output::print_resources::<FailedAttempt, _>(format, &header, &attempts, attempt_cells);
+    let last = attempts.iter().max_by_key(|attempt| attempt.ended_unix_ms);
+    if let Some(last) = last.filter(|last| format == Format::Table && !last.logs_link.is_empty()) {
+        let link = output::escaped(&last.logs_link);
+        output::eprint(format!("Logs of the last attempt: {link}"));
+    }
 }
 
 fn label(attempt: &wire::FailedAttempt) -> String {
@@ -288,6 +323,7 @@ fn attempt_cells(attempt: &wire::FailedAttempt) -> Vec<String> {
         time::exact(ended.saturating_sub(started)),
         attempt.wait_ms.map_or("-".to_owned(), time::exact),
         attempt.worker.clone(),
+        words::or_dash(&attempt.build),
         output::one_line(&attempt.code),
         output::one_line(&attempt.message),
     ]

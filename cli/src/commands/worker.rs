@@ -115,6 +115,7 @@ fn list(format: Format, mut workers: Vec<WorkerInfo>) {
         "CAPACITY",
         "LAST HEARTBEAT",
         "FAILURES",
+        "BUILD",
     ];
     let count = |count: Option<u32>| count.map_or("unknown".to_owned(), |count| count.to_string());
     output::print_rows_as(format, &header, &workers, to_json, |worker| {
@@ -129,6 +130,7 @@ fn list(format: Format, mut workers: Vec<WorkerInfo>) {
             worker
                 .failed_attempts
                 .map_or("unknown".to_owned(), |count| count.to_string()),
+            words::or_dash(&worker.build),
         ]
     });
 }
@@ -212,6 +214,9 @@ fn print_process(sessions: &[&WorkerInfo]) {
         worker.queue,
         capacity(worker)
     ));
+    if !worker.build.is_empty() {
+        output::print(format!("build  {}", output::escaped(&worker.build)));
+    }
     output::print(format!("slots  {} for steps from the queue", worker.slots));
     output::print(format!("process  {}", worker.process));
     output::print(format!("workflows  {}", workflows.join(" ")));

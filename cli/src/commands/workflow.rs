@@ -1,4 +1,7 @@
-//! `holdfast workflow`: pauses and resumes all runs of a workflow.
+//! `holdfast workflow`: shows what fails and how long steps take, and pauses and resumes all runs of a workflow.
+
+mod errors;
+mod history;
 
 use holdfast::{Client, wire};
 use holdfast_proto::shell;
@@ -10,6 +13,21 @@ use crate::{
 
 #[derive(clap::Subcommand)]
 pub enum Workflow {
+    /// List the causes of errors, and the builds with which they began
+    #[command(
+        after_help = "Examples:\n  holdfast workflow errors\n  holdfast workflow errors order --all"
+    )]
+    Errors(errors::List),
+    /// Say that the errors with one cause need no repair
+    #[command(
+        after_help = "Examples:\n  holdfast workflow mark order 5c1d0a7e93b2f648 expected\n  holdfast workflow mark order 5c1d0a7e93b2f648 none"
+    )]
+    Mark(errors::Mark),
+    /// Show the durations and failures of its steps, and its builds
+    #[command(
+        after_help = "Examples:\n  holdfast workflow history order\n  holdfast workflow history order --last week -o json"
+    )]
+    History(history::History),
     /// Give its runs no workers except for undos; starts are kept
     #[command(
         after_help = "Examples:\n  holdfast workflow pause import\n  holdfast batch cancel --workflow import"
@@ -28,7 +46,11 @@ pub enum Workflow {
 
 impl Workflow {
     pub async fn call(self, globals: &Globals) -> Result<(), Failure> {
+        let client = super::client(globals).await?;
         let (name, paused) = match self {
+            Self::Errors(list) => return list.call(&client, globals.output).await,
+            Self::Mark(mark) => return mark.call(&client).await,
+            Self::History(history) => return history.call(&client, globals.output).await,
             Self::Pause { name } => (name, true),
             Self::Resume { name } => (name, false),
         };
@@ -37,7 +59,7 @@ impl Workflow {
             paused,
             request_id: Client::request_id(),
         };
-        super::client(globals).await?.set_paused(request).await?;
+        client.set_paused(request).await?;
         output::eprint(if paused {
             let operand = shell::operand(&name);
             format!(

@@ -183,6 +183,11 @@ impl Runs {
         self.with_filter(|filter| filter.text = Some(text.to_owned()))
     }
 
+    /// Works like [`text`](Self::text), and also finds a part of the tenant or of the value of any attribute.
+    pub fn search(self, text: &str) -> Self {
+        self.with_filter(|filter| filter.search = Some(text.to_owned()))
+    }
+
     fn with_filter(mut self, change: impl FnOnce(&mut v1::RunFilter)) -> Self {
         let mut filter = self.request.filter.take().unwrap_or_default();
         change(&mut filter);

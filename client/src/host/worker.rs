@@ -52,6 +52,7 @@ pub(super) struct Spec {
     #[serde(default)]
     limits: BTreeMap<String, Limit>,
     name: Option<String>,
+    build: Option<String>,
     slots: Option<usize>,
     #[cfg_attr(test, schema(value_type = Option<usize>))]
     capacity: Option<std::num::NonZeroUsize>,
@@ -184,6 +185,7 @@ impl Host {
             .of_guest(spec.sdk)
             .if_stuck(stuck)
             .with(spec.name.as_deref(), Worker::name)
+            .with(spec.build.as_deref(), Worker::build)
             .with(spec.slots, Worker::slots)
             .with(spec.capacity.map(usize::from), Worker::capacity)
             .with_ms(spec.grace_ms, Worker::grace)

@@ -4,6 +4,7 @@
 //! the Tokio runtime of the program for steps (`executor`).
 
 mod assignment;
+mod build;
 pub(crate) mod driver;
 mod driver_thread;
 pub(crate) mod emitter;
@@ -188,6 +189,13 @@ impl Worker {
     /// id.
     pub fn name(mut self, name: &str) -> Self {
         name.clone_into(&mut self.registry.name);
+        self
+    }
+
+    /// Names the worker's code, for example after its commit. Errors then say with which build they began. The default is
+    /// the variable `HOLDFAST_BUILD`, or else a digest of the program.
+    pub fn build(mut self, name: &str) -> Self {
+        self.registry.build = Some(name.to_owned());
         self
     }
 
@@ -387,12 +395,15 @@ impl Worker {
     ///
     /// # Errors
     /// Returns the same errors as [`run`](Worker::run).
-    pub async fn run_until(self, stop: impl Future<Output = ()>) -> Result<(), ClientError> {
+    pub async fn run_until(mut self, stop: impl Future<Output = ()>) -> Result<(), ClientError> {
         if let Some(message) = self.explain_duplicate() {
             return Err(ClientError::Refused {
                 code: "HF3002".to_owned(),
                 message,
             });
+        }
+        if self.registry.build.is_none() && self.registry.guest.is_none() {
+            self.registry.build = build::from_environment().or_else(build::of_program);
         }
         let mut stop = pin!(stop);
         let caller = self.client.caller();

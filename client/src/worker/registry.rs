@@ -65,6 +65,7 @@ pub(super) struct Registry {
     wrap_inline: Option<WrapStep>,
     pub(super) limits: Vec<v1::NamedLimit>,
     pub(super) name: String,
+    pub(super) build: Option<String>,
     /// The SDK of the program in another language that executes the functions, such as `python/0.2.0`.
     pub(super) guest: Option<String>,
     /// The loop of a host takes the place of the driver thread. A codec would block it.
@@ -101,6 +102,7 @@ impl Registry {
             wrap_inline: None,
             limits: Vec::new(),
             name: name_of_process(queue, std::process::id()),
+            build: None,
             guest: None,
             drives_on_loop: false,
             clock: None,
@@ -149,6 +151,7 @@ impl Registry {
             fixed_credit: self.fixed_credit.or(Some(super::intake::RUNS_MAX)),
             limits: self.limits.clone(),
             name: self.name.clone(),
+            build: self.build.clone(),
             guest: self.guest.clone(),
             drives_on_loop: false, // the process has a runtime of its own, which a kill ends
             clock: Some(clock),
@@ -252,6 +255,7 @@ impl Registry {
             },
             queue: self.queue.clone(),
             name: self.name.clone(),
+            build: self.build.clone().unwrap_or_default(),
             process: self.process.clone(),
             sdk: self.guest.as_deref().unwrap_or(SDK).to_owned(),
             workflows,

@@ -474,6 +474,7 @@ calls! {
     get_view: wire::GetViewRequest => wire::GetViewReply = |script, request| script.views.answer(request);
     list_views: wire::ListViewsRequest => wire::ListViewsReply = not_scripted;
     list_errors: wire::ListErrorsRequest => wire::ListErrorsReply = not_scripted;
+    mark_cause: wire::MarkCauseRequest => wire::MarkCauseReply = not_scripted;
     list_steps: wire::ListStepsRequest => wire::ListStepsReply = not_scripted;
     cancel: wire::ChangeRequest => wire::ChangeReply = |script, request| script.cancels.answer(request);
     terminate: wire::ChangeRequest => wire::ChangeReply = not_scripted;
@@ -519,6 +520,7 @@ calls! {
     pause: wire::PauseScheduleRequest => wire::ScheduleReply = not_scripted;
     resume: wire::ResumeScheduleRequest => wire::ScheduleReply = not_scripted;
     trigger: wire::TriggerScheduleRequest => wire::RequestedRunsReply = not_scripted;
+    list_upcoming: wire::ListUpcomingRequest => wire::ListUpcomingReply = not_scripted;
     backfill: wire::BackfillScheduleRequest => wire::RequestedRunsReply = not_scripted;
     delete: wire::DeleteScheduleRequest => wire::DeleteScheduleReply = not_scripted;
 }

@@ -13,6 +13,7 @@ use holdfast_scheduler::{
     values::{
         attribute::Attribute,
         cluster_call::{ClusterPart, Day},
+        durations::Span,
     },
     values::{named_key::KeyName, outgoing::OutgoingKey},
 };
@@ -86,7 +87,7 @@ parts! {
     LimitName, Name, RequestId, RunId =>
         |text, out| write_text(out, text.as_str()),
         |rest| rest.text().map(Self::from_stored);
-    CallKind, RetentionClass, StatusClass =>
+    CallKind, RetentionClass, Span, StatusClass =>
         |variant, out| out.push(*variant as u8),
         |rest| Self::from_number(u8::read(rest)?.into());
     NewestFirst =>
@@ -218,6 +219,7 @@ numbered! {
         33 => UpdateSchedule,
         34 => PauseWorkflow,
         35 => ResumeWorkflow,
+        36 => MarkCause,
     }
     RetentionClass { 1 => Completed, 2 => Failed, 3 => Id, 4 => WithParent }
     StatusClass {

@@ -73,6 +73,7 @@ one_of! {
         170 => ChangeDeadLetters(settled),
         150 => SetShare(share),
         190 => PauseWorkflow(pause),
+        200 => MarkCause(mark),
     }
 
     LeaderCommand {
@@ -85,6 +86,7 @@ one_of! {
         39 => CollectExpiredRuns(collect),
         70 => TidyLimits({ 1 => limits }),
         110 => JumpClock(to),
+        201 => RecordDurations(record),
     }
 
     ExpireLeases {
@@ -393,7 +395,8 @@ impl Message for Attach {
             9 => protocol,
             10 => shapes,
             100 => entities,
-            110 => capacity
+            110 => capacity,
+            200 => build
         });
         let mut shapes: Vec<String> = shapes;
         if shapes.iter().all(String::is_empty) {
@@ -412,6 +415,7 @@ impl Message for Attach {
             capacity,
             protocol,
             entities,
+            build,
         })
     }
 
@@ -432,6 +436,7 @@ impl Message for Attach {
         }
         out.field(100, &self.entities);
         out.field(110, &self.capacity);
+        out.field(200, &self.build);
     }
 }
 

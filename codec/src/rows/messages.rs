@@ -100,6 +100,7 @@ message_with_parts! {
         192 => keyed_steps,
         193 => key_owner,
         194 => passed_mistake,
+        200 => failed_function,
     }
     own {
         id, generation, workflow, version, queue, digest, started, mode, open, undos, attributes,
@@ -129,7 +130,7 @@ message_with_parts! {
             withdrawn: withdrawn_children,
             has_undoable: has_undoable_children,
         },
-        step_failures: StepFailuresFields { steps: failed_steps, rows: failure_rows },
+        step_failures: StepFailuresFields { steps: failed_steps, rows: failure_rows, function: failed_function },
     }
 }
 
@@ -164,6 +165,7 @@ message! {
         150 => merged_starts,
         170 => kept_longer,
         190 => key_owner,
+        200 => failed_function,
     }
     EarlierGeneration { 1 => run, 2 => payloads }
     RestartData { 1 => undos, 2 => kept, 3 => protocol, 4 => unanswered, 120 => fold, 190 => keyed_steps }
@@ -309,6 +311,7 @@ message! {
         9 => code,
         10 => message,
         11 => traceback,
+        200 => build,
     }
     StepLease { 1 => session, 2 => fence, 3 => since }
     SavedValue { 1 => value, 2 => fence, 3 => number }
@@ -377,6 +380,7 @@ message! {
         10 => protocol,
         110 => capacity,
         190 => limits,
+        200 => build,
     }
     Limit {
         1 => spec,

@@ -90,6 +90,11 @@ fn write_row(out: &mut Writer, row: &Row) {
         Row::LossCounts(counts) => counts.write_fields(out),
         Row::UnindexedFrom(key) => key.write_fields(out),
         Row::Leftover(leftover) => leftover.write_fields(out),
+        Row::Build(build) => build.write_fields(out),
+        Row::Rollouts(rollouts) => out.field(1, rollouts),
+        Row::CauseMarks(marks) => out.field(1, marks),
+        Row::Durations(durations) => durations.write_fields(out),
+        Row::DurationsUpTo(index) => out.field(1, index),
     }
 }
 
@@ -183,6 +188,11 @@ pub fn decode(key: &Key, bytes: &Bytes) -> Result<Row, DecodeError> {
         Key::LossCounts(_) => Row::LossCounts(Message::read_fields(reader)?),
         Key::UnindexedFrom => Row::UnindexedFrom(Message::read_fields(reader)?),
         Key::Leftover(..) => Row::Leftover(Message::read_fields(reader)?),
+        Key::Build(..) => Row::Build(Message::read_fields(reader)?),
+        Key::Rollouts(_) => Row::Rollouts(read_only_field(reader)?),
+        Key::CauseMarks(_) => Row::CauseMarks(read_only_field(reader)?),
+        Key::Durations(..) => Row::Durations(Message::read_fields(reader)?),
+        Key::DurationsUpTo => Row::DurationsUpTo(read_only_field(reader)?),
     })
 }
 

@@ -350,6 +350,7 @@ pub fn step(step: StepView) -> v1::StepInfo {
         undoes: optional_text(step.undoes.as_ref(), Name::to_string),
         since_unix_ms: step.since.map_or(0, |since| since.0),
         worker: optional_text(step.worker.as_ref(), Name::to_string),
+        build: optional_text(step.build.as_ref(), Name::to_string),
         item: step.item,
     }
 }

@@ -2,17 +2,19 @@
 
 use holdfast_proto::{details, names, v1};
 use holdfast_scheduler::{
+    entry::MarkCause,
     error_report::{ErrorGroup, ErrorKind, Subject},
     ids::{Name, RunId, Tenant, Version},
+    memory_indexes::Registry,
     reply::Status,
     rows::StatusClass,
     time::Timestamp,
-    values::step::truncated_to,
+    values::{cause_mark::Mark, step::truncated_to},
     views::{Counts, ErrorFilter, Filter, Reader, RunError, TimeRange},
 };
 
 use super::{
-    attributes, name,
+    attributes, name, optional_request_id,
     requests::{Checked, invalid, name_from_data},
     status_to_wire,
 };
@@ -40,6 +42,7 @@ pub fn filter(request: &v1::ListRequest) -> Checked<Filter> {
         queue_full,
         losses,
         tenant,
+        search,
     } = request.filter.clone().unwrap_or_default();
     statuses.extend(Some(request.status).filter(|status| *status != 0));
     if request.version != 0 && request.workflow.is_empty() {
@@ -78,7 +81,8 @@ pub fn filter(request: &v1::ListRequest) -> Checked<Filter> {
         },
         has_diverged: diverged,
         has_full_queue: queue_full,
-        text: not_blank("text", text)?.map(|text| names::normalize(text.trim()).to_lowercase()),
+        text: searched("text", text)?,
+        search: searched("search", search)?,
         reader: Reader::default(),
     })
 }
@@ -96,6 +100,10 @@ fn not_blank(field: &'static str, text: Option<String>) -> Checked<Option<String
         Some(text) if text.trim().is_empty() => Err(invalid(field, "a value is required")),
         text => Ok(text),
     }
+}
+
+fn searched(field: &'static str, text: Option<String>) -> Checked<Option<String>> {
+    Ok(not_blank(field, text)?.map(|text| names::normalize(text.trim()).to_lowercase()))
 }
 
 fn time_range(field: &'static str, from: Option<u64>, until: Option<u64>) -> Checked<TimeRange> {
@@ -127,8 +135,36 @@ pub(super) fn run_error(error: &RunError) -> v1::RunError {
     }
 }
 
-pub fn error_group((kind, errors): (ErrorKind, ErrorGroup)) -> v1::ErrorInfo {
+pub fn mark_cause(request: v1::MarkCauseRequest) -> Checked<MarkCause> {
+    let mark = match v1::CauseMark::try_from(request.mark) {
+        Ok(v1::CauseMark::Unspecified) => None,
+        Ok(v1::CauseMark::Dismissed) => Some(Mark::Dismissed),
+        Ok(v1::CauseMark::Expected) => Some(Mark::Expected),
+        Err(_) => return Err(invalid("mark", format!("unknown value {}", request.mark))),
+    };
+    let cause = request.cause.trim().parse();
+    Ok(MarkCause {
+        workflow: name("workflow", &request.workflow)?,
+        cause: cause.map_err(|problem| invalid("cause", problem))?,
+        mark,
+        request: optional_request_id(&request.request_id)?,
+    })
+}
+
+pub fn error_group((kind, errors): (ErrorKind, ErrorGroup), registry: &Registry) -> v1::ErrorInfo {
+    let build = errors.build.as_ref();
+    let arrived = build.and_then(|build| registry.arrival_of(build));
+    let mark = match errors.mark {
+        None => v1::CauseMark::Unspecified,
+        Some(Mark::Dismissed) => v1::CauseMark::Dismissed,
+        Some(Mark::Expected) => v1::CauseMark::Expected,
+    };
     v1::ErrorInfo {
+        build: build
+            .map(|build| build.name.to_string())
+            .unwrap_or_default(),
+        build_arrived_unix_ms: arrived.map_or(0, |at| at.0),
+        mark: mark.into(),
         workflow: kind.workflow.to_string(),
         step: kind.step.as_ref().map(Name::to_string).unwrap_or_default(),
         code: errors.code.unwrap_or_default(),

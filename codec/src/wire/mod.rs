@@ -6,6 +6,7 @@
 mod answers;
 pub mod dead_letters;
 pub mod describe;
+pub mod durations;
 pub mod entities;
 pub mod history;
 pub mod large;

@@ -432,8 +432,18 @@ pub fn attach(hello: &v1::Hello, protocol: Protocol) -> Checked<Attach> {
         limits,
         slots: hello.slots,
         capacity: capacity(hello, protocol)?,
+        build: build(&hello.build)?,
         protocol,
     })
+}
+
+/// Builds are named like tags and images, which have more kinds of characters than other names.
+fn build(text: &str) -> Checked<Option<Name>> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    let build = name_from_data("build", "a build", text)?;
+    Ok(Some(Name::from_stored(&build)))
 }
 
 fn capacity(hello: &v1::Hello, protocol: Protocol) -> Checked<Option<Capacity>> {

@@ -95,6 +95,7 @@ pub fn register(request: &v1::RegisterRequest, process: &str) -> Checked<Attach>
         process: process.to_owned(),
         steps: request.steps.clone(),
         slots: request.slots.max(1),
+        build: request.build.clone(),
         ..v1::Hello::default()
     };
     requests::attach(&hello, PROTOCOL)

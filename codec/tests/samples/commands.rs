@@ -188,6 +188,7 @@ fn attach(session: Option<SessionId>) -> ClientCommand {
         capacity: None,
         protocol: Protocol::FIRST,
         entities: Vec::new(),
+        build: None,
     })
 }
 
@@ -412,6 +413,7 @@ fn later_commands() -> Vec<Command> {
         .chain(super::dead_letters::commands())
         .chain(super::second_tries::commands())
         .chain([super::deploys::pause_workflow()])
+        .chain(super::builds::commands())
         .collect()
 }
 

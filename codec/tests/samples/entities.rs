@@ -145,6 +145,7 @@ pub fn commands() -> Vec<Command> {
         capacity: None,
         protocol: Protocol::ENTITIES,
         entities: vec![(name("account"), Version(2), entity_spec())],
+        build: None,
     });
     let repairs = [
         EntityRepair::ReplaceState {

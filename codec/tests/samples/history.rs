@@ -56,6 +56,7 @@ pub fn rows() -> Vec<(Key, Row)> {
             code: "RETRYABLE".into(),
             message: "503".into(),
             traceback: String::new(),
+            build: None,
         };
         let key = Key::FailedAttempt(run(), Generation(2), 258);
         rows.push((key, Row::FailedAttempt(Arc::new(attempt))));

@@ -1,6 +1,7 @@
 //! Samples of all stored data: fixed ones for golden bytes, and random ones for round trips.
 
 mod access;
+mod builds;
 mod capacity;
 mod children;
 mod cluster_calls;

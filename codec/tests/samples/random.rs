@@ -4,6 +4,7 @@
 //! value by shrinking its list, which it does well.
 
 mod access;
+mod builds;
 mod commands;
 mod dead_letters;
 mod entities;

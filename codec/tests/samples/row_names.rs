@@ -85,6 +85,11 @@ named!(KINDS, kind(Key),
     Key::Delayed(..) => "delayed",
     Key::UnindexedFrom => "unindexed-from",
     Key::Leftover(..) => "leftover",
+    Key::Build(..) => "build",
+    Key::Rollouts(_) => "rollouts",
+    Key::CauseMarks(_) => "cause-marks",
+    Key::Durations(..) => "durations",
+    Key::DurationsUpTo => "durations-up-to",
     Key::PartitionCount => "partition-count",
 );
 named!(MODES, mode(Mode),
@@ -269,6 +274,11 @@ pub fn row_names(key: &Key, row: &Row) -> Vec<&'static str> {
         | Row::LossCounts(_)
         | Row::UnindexedFrom(_)
         | Row::Leftover(_)
+        | Row::Build(_)
+        | Row::Rollouts(_)
+        | Row::CauseMarks(_)
+        | Row::Durations(_)
+        | Row::DurationsUpTo(_)
         | Row::Bytes(_)
         | Row::Signal(_)
         | Row::UndoableChild(_)

@@ -77,6 +77,7 @@ pub fn session(leaving: bool) -> Session {
         leaving,
         protocol: Protocol::FIRST,
         limits: Vec::new(),
+        build: None,
     }
 }
 
@@ -238,6 +239,7 @@ pub fn rows() -> Vec<(Key, Row)> {
     rows.extend(super::dead_letters::rows());
     rows.extend(super::second_tries::rows());
     rows.extend(super::limit_sources::rows());
+    rows.extend(super::builds::rows());
     rows
 }
 

@@ -371,6 +371,7 @@ pub(super) fn finished() -> Vec<FinishedRun> {
         merged_starts: 0,
         kept_longer: Millis(0),
         key_owner: None,
+        failed_function: None,
     });
     let mut done: Vec<FinishedRun> = done.collect();
     done.push(FinishedRun {

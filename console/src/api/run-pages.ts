@@ -6,8 +6,8 @@ import type { Params, RunList, RunSummary } from './types';
 const PAGE_SIZE_MAX = 500;
 
 /** A search for a text may read all runs, which is too much to repeat after every change. */
-export function refreshFor({ text }: { text?: string }): Refresh {
-  return text ? { everyMs: RUN_DETAILS.everyMs } : RUN_DETAILS;
+export function refreshFor({ text, search }: { text?: string; search?: string }): Refresh {
+  return text || search ? { everyMs: RUN_DETAILS.everyMs } : RUN_DETAILS;
 }
 
 /**

@@ -1167,6 +1167,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/upcoming": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List what starts next: each schedule with its next time, and the runs that were started for later. */
+        get: operations["list_upcoming"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/waits": {
         parameters: {
             query?: never;
@@ -1314,6 +1331,40 @@ export interface paths {
         get: operations["get_workflow"];
         /** Set the version of new runs. Open runs keep their version. */
         put: operations["set_current"];
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/workflows/{name}/causes/{cause}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /** Say that the errors with one cause need no repair, or take that back. No run changes. */
+        put: operations["mark_cause"];
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/workflows/{name}/history": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Show how long the runs and steps of a workflow have taken, how often they have failed, and what was deployed meanwhile. */
+        get: operations["workflow_history"];
+        put?: never;
         post?: never;
         delete?: never;
         options?: never;
@@ -1738,6 +1789,21 @@ export interface components {
             /** @description Name of that step, or of its undo. */
             step: string | null;
         };
+        /** @description The time in which workers with the same code have served a queue. */
+        Build: {
+            /**
+             * Format: date-time
+             * @description When its first worker connected.
+             */
+            arrived: string;
+            /**
+             * Format: date-time
+             * @description When the session of its last worker ended. `null` while it has one.
+             */
+            left: string | null;
+            name: string;
+            queue: string;
+        };
         /** @description Kind of an outcome, with its details. */
         Came: {
             /** @enum {string} */
@@ -1778,6 +1844,11 @@ export interface components {
             /** @description Reason of the cancellation. */
             message: string;
         };
+        /**
+         * @description Whether the errors with one cause need a repair.
+         * @enum {string}
+         */
+        CauseMark: "none" | "dismissed" | "expected";
         /** @description Selects dead letters by their IDs, or by their cause. */
         ChangeDeadLettersRequest: {
             /** @description Takes the place of the IDs. A request then changes one page of dead letters. */
@@ -2134,6 +2205,36 @@ export interface components {
             /** @description Process IDs. */
             processes: string[];
         };
+        /** @description What has ended in some time. The percentiles are up to 7 % off. */
+        DurationFigures: {
+            /**
+             * Format: u-int32
+             * @description Includes the failures.
+             */
+            count: number;
+            /** Format: u-int32 */
+            failed: number;
+            /**
+             * Format: date-time
+             * @description The beginning of that time.
+             */
+            from: string;
+            /** Format: u-int64 */
+            longest_ms: number;
+            /** Format: u-int64 */
+            median_ms: number;
+            /** Format: u-int64 */
+            p95_ms: number;
+        };
+        /** @description The attempts at one step, or the runs that have completed, failed or timed out. */
+        DurationSeries: {
+            /** @description The earliest first. Empty ones are left out. */
+            intervals: components["schemas"]["DurationFigures"][];
+            slowdown: components["schemas"]["Slowdown"] | null;
+            /** @description `null` for the runs, and for the steps beyond the first 100. */
+            step: string | null;
+            total: components["schemas"]["DurationFigures"];
+        };
         /**
          * @description What is known about the effect of an earlier call.
          * @enum {string}
@@ -2182,6 +2283,13 @@ export interface components {
         };
         /** @description Errors with the same cause: the same workflow, step and code, or without a code the same message apart from numbers and quoted parts. */
         ErrorKind: {
+            /** @description Build of the worker on which the first of these errors has occurred. `null` if it is not known. */
+            build: string | null;
+            /**
+             * Format: date-time
+             * @description When that build had arrived.
+             */
+            build_arrived: string | null;
             /** @description Opaque key, with which `GET /runs?cause=` lists these runs. `null` for the earlier failures of runs that were restarted. */
             cause: string | null;
             /** @description `null` if the error has no code, as in a step that is retried. `GAVE_UP` and `PANICKED` do not separate errors from those without one. */
@@ -2218,6 +2326,8 @@ export interface components {
              * @description Time of the newest error.
              */
             last: string;
+            /** @description The mark that applies to the newest error. */
+            mark: components["schemas"]["CauseMark"];
             /** @description Message of the newest error. */
             message: string;
             /**
@@ -2292,6 +2402,8 @@ export interface components {
              * @description Counts from 1. A probe continues the count of its step, and an undo has its own.
              */
             attempt: number;
+            /** @description Build of that worker. */
+            build: string | null;
             /** @description Code of a terminal error, or `RETRYABLE`, `THROTTLED`, `PANICKED`, `UNSURE`, `TIMED_OUT` or `LOST`. */
             code: string;
             /** @description The value that the code has given the failure, for programs. Left out if there is none. */
@@ -2307,6 +2419,8 @@ export interface components {
             entry: number;
             /** @description `step`, `probe` or `undo`. */
             kind: string;
+            /** @description The setting `logs.link` with the values of this attempt. `null` without that setting. */
+            logs_link: string | null;
             message: string;
             /** @description Name of that step, probe or undo. */
             name: string;
@@ -2770,6 +2884,10 @@ export interface components {
             /** @description Whether the map continues after an item has failed. */
             settle: boolean;
         };
+        /** @description The mark of a cause. */
+        MarkedCause: {
+            mark: components["schemas"]["CauseMark"];
+        };
         /** @description A workflow that child runs wait for, over all partitions. Its worker is not deployed yet, or its name is misspelled. */
         MissingWorkflow: {
             name: string;
@@ -2993,6 +3111,7 @@ export interface components {
             outcome: components["schemas"]["TimeOutcome"];
             /** @description ID of the run that belongs to this time. */
             run: string;
+            run_status: components["schemas"]["Status"] | null;
             /** @description Set for missed times that were within the catch-up window, and of which only the newest one counted. */
             superseded: boolean;
             /** Format: date-time */
@@ -3177,6 +3296,8 @@ export interface components {
         };
         /** @description A worker for steps of workflows. */
         RegisterRequest: {
+            /** @description Name of the worker's code, such as the hash of a commit. */
+            build?: string;
             /** @description Name of the worker. Begins with the name of the queue by default. */
             name?: string;
             /**
@@ -3406,6 +3527,18 @@ export interface components {
          * @enum {string}
          */
         Role: "viewer" | "operator" | "worker" | "admin" | "starter" | "client";
+        /** @description From this time on, a share of the new runs has started with this version. */
+        Rollout: {
+            /** Format: date-time */
+            at: string;
+            /**
+             * Format: u-int32
+             * @description From 1 to 100.
+             */
+            percent: number;
+            /** Format: u-int32 */
+            version: number;
+        };
         /** @description A run with all its details. */
         Run: {
             /** @description Answers to waits, newest last. */
@@ -3687,6 +3820,7 @@ export interface components {
             input_is_template: boolean;
             /** @description Each run starts up to this much later than its time. */
             jitter: string | null;
+            last_run: components["schemas"]["RunSummary"] | null;
             name: string;
             /** @description The next times on the clock of the time zone: one in lists, ten for a single schedule, and none if it is paused. */
             next: string[];
@@ -3917,6 +4051,26 @@ export interface components {
             /** @description The run receives each signal ID only once. Defaults to the `Idempotency-Key`. */
             signal_id?: string | null;
         };
+        /** @description The median of an interval was at least twice that of the time before it, and 100 ms longer. This may be over. */
+        Slowdown: {
+            /**
+             * Format: u-int64
+             * @description The median in that interval.
+             */
+            after_ms: number;
+            /**
+             * Format: u-int64
+             * @description The median before that interval.
+             */
+            before_ms: number;
+            /** Format: u-int32 */
+            factor: number;
+            /**
+             * Format: date-time
+             * @description The interval in which it has begun.
+             */
+            from: string;
+        };
         /** @description A snapshot of a replica. */
         Snapshot: {
             /** @description Index of the last log entry in the snapshot. `null` if the node did not answer or has not finished yet. */
@@ -4036,6 +4190,8 @@ export interface components {
         };
         /** @description An open step or undo. */
         StepInFlight: components["schemas"]["OpenStep"] & {
+            /** @description Build of that worker. */
+            build: string | null;
             /**
              * Format: u-int32
              * @description If a map executes the step for one of its items: the position of the item, from 0.
@@ -4150,6 +4306,22 @@ export interface components {
             name: string | null;
             /** @description The run that gets the value, or the schedule. */
             owner: string;
+        };
+        /** @description What starts next, the earliest first. */
+        Upcoming: {
+            /** @description Send it in the next request. `null` on the last page. */
+            next_page_token: string | null;
+            /** @description A page may be short or empty although others follow. */
+            starts: components["schemas"]["UpcomingStart"][];
+        };
+        /** @description A run that starts later. */
+        UpcomingStart: {
+            /** Format: date-time */
+            at: string;
+            /** @description Run ID. The run of a schedule does not exist before this time. */
+            run: string;
+            schedule: components["schemas"]["Schedule"] | null;
+            workflow: string;
         };
         /** @description The fields of a schedule to change. Those that are left out stay as they are. */
         UpdateScheduleRequest: {
@@ -4283,6 +4455,8 @@ export interface components {
              * @description Attempts in progress in this partition. `null` if its leader has a release before 0.4.0.
              */
             attempts: number | null;
+            /** @description Name of its code. `null` if it has none. */
+            build: string | null;
             /**
              * Format: u-int32
              * @description Attempts that the worker executes at the same time, in all partitions together. `null` if it has set none.
@@ -4372,6 +4546,33 @@ export interface components {
             paused_since: string | null;
             ramp: components["schemas"]["Ramp"] | null;
             versions: components["schemas"]["Version"][];
+        };
+        /** @description How long the runs and steps of a workflow have taken, and what was deployed. The last seconds are missing. */
+        WorkflowHistory: {
+            /** @description Those that have served the workflow or a queue of its steps in this time, in the order of their arrival. */
+            builds: components["schemas"]["Build"][];
+            /**
+             * Format: date-time
+             * @description The beginning of the first interval.
+             */
+            from: string;
+            /**
+             * Format: u-int32
+             * @description The length of an interval.
+             */
+            interval_seconds: number;
+            /** @description Whether the cluster records durations. It begins to do so when all nodes have release 0.6.0 or a later one. */
+            recording: boolean;
+            /** @description Those in this time, the earliest first. */
+            rollouts: components["schemas"]["Rollout"][];
+            runs: components["schemas"]["DurationSeries"];
+            /** @description The attempts at each step, probe and undo. The largest slowdown comes first, and then the longest median. */
+            steps: components["schemas"]["DurationSeries"][];
+            /**
+             * Format: date-time
+             * @description The end of the last interval, which is not over yet.
+             */
+            until: string;
         };
         /** @description A version of a workflow. */
         WorkflowName: {
@@ -5580,6 +5781,8 @@ export interface operations {
                 ended_before?: string;
                 /** @description Only runs with this text in their ID or error message, in any letter case. Of a message, only what the caller may see is searched. */
                 text?: string;
+                /** @description Finds what `text` finds, and also a part of the tenant or of the value of any attribute. */
+                search?: string;
                 /** @description Return the data of this node, even if it may be out of date. */
                 stale?: boolean;
                 /** @description Return data at least as recent as this position, which is the `x-holdfast-position` header of an earlier response. */
@@ -5686,6 +5889,8 @@ export interface operations {
                 ended_before?: string;
                 /** @description Only runs with this text in their ID or error message, in any letter case. Of a message, only what the caller may see is searched. */
                 text?: string;
+                /** @description Finds what `text` finds, and also a part of the tenant or of the value of any attribute. */
+                search?: string;
                 /** @description Return the data of this node, even if it may be out of date. */
                 stale?: boolean;
                 /** @description Return data at least as recent as this position, which is the `x-holdfast-position` header of an earlier response. */
@@ -7682,6 +7887,42 @@ export interface operations {
             };
         };
     };
+    list_upcoming: {
+        parameters: {
+            query?: {
+                /** @description Maximum number of starts, 50 by default and at most 500. */
+                page_size?: number;
+                /** @description `next_page_token` of the previous response. */
+                page_token?: string;
+                /** @description Return the data of this node, even if it may be out of date. */
+                stale?: boolean;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description What starts next, the earliest first. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Upcoming"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     list_waits: {
         parameters: {
             query?: {
@@ -8024,6 +8265,80 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["CurrentSet"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    mark_cause: {
+        parameters: {
+            query?: never;
+            header?: {
+                "Idempotency-Key"?: string | null;
+            };
+            path: {
+                name: string;
+                cause: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["MarkedCause"];
+            };
+        };
+        responses: {
+            /** @description The mark of a cause. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["MarkedCause"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    workflow_history: {
+        parameters: {
+            query?: {
+                /** @description `hour` has 60 intervals of a minute, `day` has 48 of 30 minutes, and `week` has 56 of 3 hours. Defaults to `hour`. */
+                last?: "hour" | "day" | "week";
+                /** @description Return the data of this node, even if it may be out of date. */
+                stale?: boolean;
+            };
+            header?: never;
+            path: {
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description How long the runs and steps of a workflow have taken, and what was deployed. The last seconds are missing. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["WorkflowHistory"];
                 };
             };
             /** @description The request failed */

@@ -37,7 +37,7 @@ export function useCauses(): Reading<Causes> {
 
 async function readCauses(): Promise<Causes> {
   const report = await read('/errors', {});
-  const current = currentCauses(report, Date.now());
+  const current = currentCauses(report);
   const healed = await watch.update(current, CAUSES_SHOWN, Date.now());
   return { current, healed, isComplete: report.complete };
 }

@@ -2,8 +2,8 @@
 import { useEffect } from 'preact/hooks';
 import { readRuns } from '../api/run-pages';
 import { useRead } from '../api/use-read';
-import { formatNumber, plural } from '../lib/format/text';
-import { countAttributes, tellingAttributes } from '../lib/lists/attribute-counts';
+import { formatNumber, plural, sum } from '../lib/format/text';
+import { countAttributes, tellingAttributes, type ValueCount } from '../lib/lists/attribute-counts';
 import { runsHref } from '../lib/lists/filters';
 import { chosenAttributes } from './column-choice';
 
@@ -22,6 +22,11 @@ export function Affected({ cause, count }: { cause: string; count: number }) {
   const runs = data?.runs ?? [];
   const attributes = tellingAttributes(chosenAttributes(), countAttributes(runs)).slice(0, ATTRIBUTES_SHOWN);
   if (!attributes.length) return null;
+  // Runs without the attribute count as well, so that the numbers add up.
+  const othersText = (values: ValueCount[]) => {
+    const others = runs.length - sum(values.slice(0, VALUES_SHOWN).map((value) => value.runs));
+    return others > 0 && ` and ${plural(others, 'other run')}`;
+  };
   return (
     <p class="affected">
       {attributes.map(({ name, values }) => (
@@ -33,7 +38,7 @@ export function Affected({ cause, count }: { cause: string; count: number }) {
               <a href={runsHref({ cause, attribute: filter })}>{text}</a>&nbsp;({formatNumber(runs)})
             </span>
           ))}
-          {values.length > VALUES_SHOWN && ` and ${formatNumber(values.length - VALUES_SHOWN)} more`}{' '}
+          {othersText(values)}{' '}
         </span>
       ))}
       {data?.next_page_token && runs.length < count && (

@@ -1,9 +1,9 @@
 /** What is broken: a row for each cause of errors, with the way to its runs and what can be done for all of them. */
 import { permits } from '../api/session';
 import { CAUSES_SHOWN, type Causes } from '../api/use-causes';
-import type { Cause, Healed } from '../lib/cluster/causes';
-import { capitalize, formatNumber, joined, plural } from '../lib/format/text';
-import { formatMoment } from '../lib/format/time';
+import { beganWithBuild, type Cause, type Healed } from '../lib/cluster/causes';
+import { workflowHref } from '../lib/cluster/versions';
+import { capitalize, formatNumber, joined, plural, sum } from '../lib/format/text';
 import { href } from '../lib/links/base-path';
 import { runsOf } from '../lib/lists/bulk';
 import { type Filters, runsHref } from '../lib/lists/filters';
@@ -13,24 +13,24 @@ import { Affected } from './affected';
 import { Icon } from './badge';
 import { confirmForAll } from './bulk-actions';
 import { Button } from './button';
+import { MarkButtons } from './cause-marks';
 import { RetrySends } from './dead-letters';
-import { Ago, Until } from './time';
+import { LogsOfLastFailure } from './logs-link';
+import { Ago, ClockTime, Until } from './time';
 
 export function CauseRows({ causes: { current, healed, isComplete } }: { causes: Causes }) {
-  // Runs that failed for good do not keep a row red once the others have continued.
-  const broken = current.filter(
-    ({ cause, open }) => open || !healed.some((row) => row.cause.cause === cause),
-  );
-  const more = broken.length - CAUSES_SHOWN;
-  if (!broken.length && !healed.length) return null;
+  const more = current.slice(CAUSES_SHOWN);
+  if (!current.length && !healed.length) return null;
   return (
     <ul class="causes" aria-label="Causes of errors">
-      {broken.slice(0, CAUSES_SHOWN).map((cause) => (
+      {current.slice(0, CAUSES_SHOWN).map((cause) => (
         <BrokenRow key={cause.cause} cause={cause} isComplete={isComplete} />
       ))}
-      {more > 0 && (
+      {more.length > 0 && (
         <li>
-          <a href={href('/errors')}>{plural(more, 'more cause')}</a>
+          <a href={href('/errors')}>
+            {plural(more.length, 'more cause')} with {plural(sum(more.map(({ count }) => count)), 'run')}
+          </a>
         </li>
       )}
       {healed.map((row) => (
@@ -56,13 +56,7 @@ function BrokenRow({ cause, isComplete }: { cause: Cause; isComplete: boolean })
         <p>
           {!isComplete && 'At least '}
           <strong>{runsOf(cause.count, cause.workflow)}</strong> {statesOf(cause)}
-          {/* Nodes do not know when a run was quarantined. */}
-          {!cause.quarantined && (
-            <>
-              {' '}
-              · since <Since at={cause.first} />
-            </>
-          )}
+          <Beginning cause={cause} />
           {retrying > 0 && <> · next try {next_try ? <Until at={next_try} /> : 'now'}</>}
           {!open && (
             <>
@@ -77,13 +71,42 @@ function BrokenRow({ cause, isComplete }: { cause: Cause; isComplete: boolean })
         <a data-row href={runsHref({ cause: cause.cause })}>
           View runs
         </a>
+        <LogsOfLastFailure id={cause.example} step={cause.step} />
         {cause.dead_letters > 0 && permits('operator', cause.workflow) && <RetrySends cause={cause.cause} />}
         {retrying > 0 && offer('retry', { activity: 'retrying' })}
         {retrying > 0 && offer('pause', { activity: 'retrying' })}
         {!retrying && paused > 0 && !lacksOnlyOutput(cause.message) && offer('resume', { status: 'paused' })}
         {!retrying && failed > 0 && offer('restart', { status: 'failed' })}
+        <MarkButtons cause={cause} />
       </div>
     </li>
+  );
+}
+
+/** `since build 4f2a1c arrived at 14:12`, or `since 16:40, with build 4f2a1c`. */
+function Beginning({ cause }: { cause: Cause }) {
+  const { workflow, first, build, build_arrived, quarantined } = cause;
+  // Without a build, nodes do not know when a run was quarantined.
+  if (quarantined && !build) return null;
+  const link = build && (
+    <a class="name" href={workflowHref(workflow)}>
+      build {build}
+    </a>
+  );
+  if (build_arrived && beganWithBuild(cause)) {
+    return (
+      <>
+        {' '}
+        · since {link} arrived at <ClockTime at={build_arrived} />
+      </>
+    );
+  }
+  return (
+    <>
+      {' '}
+      · since <ClockTime at={first} />
+      {link && <>, with {link}</>}
+    </>
   );
 }
 
@@ -120,17 +143,5 @@ export function statesOf(cause: Omit<Cause, 'cause'>): string {
   const only = states.find(([, runs]) => runs === count);
   return (
     only?.[0] ?? `(${joined(states.map(([state, runs]) => runs > 0 && `${formatNumber(runs)} ${state}`))})`
-  );
-}
-
-/** `13:07`, with the day if it is not today. */
-function Since({ at }: { at: string }) {
-  const date = new Date(at);
-  const isToday = date.toDateString() === new Date().toDateString();
-  const day = isToday ? {} : ({ day: 'numeric', month: 'short' } as const);
-  return (
-    <time dateTime={at} title={formatMoment(at)}>
-      {date.toLocaleString('en-GB', { ...day, hour: '2-digit', minute: '2-digit' })}
-    </time>
   );
 }

@@ -50,7 +50,7 @@ const columnsWith = (attributes: string[]): Column<RunSummary>[] => [
     // The link that covers the row would hide the tooltip with the exact time.
     cell: (run) => (
       <a class="above" href={runHref(run.id)} tabIndex={-1}>
-        <Ago at={run.started} />
+        {run.starts ? <Until at={run.starts} /> : <Ago at={run.started} />}
       </a>
     ),
   },
@@ -60,7 +60,7 @@ const columnsWith = (attributes: string[]): Column<RunSummary>[] => [
 const DURATION: Column<RunSummary> = {
   name: 'Duration',
   kind: 'number wide faint',
-  cell: (run) => <Duration from={run.started} to={run.ended} />,
+  cell: (run) => (run.starts ? '–' : <Duration from={run.started} to={run.ended} />),
 };
 
 /** The badge says that a run retries or has failed, so its error comes first. */

@@ -27,7 +27,7 @@ export function Search() {
         name="find"
         type="search"
         aria-label="Find a run by ID or attribute"
-        title="A run ID, part of one, or an attribute such as customer=ada"
+        title="A part of an ID, an error or an attribute, such as ada or customer=ada"
         placeholder="Find a run"
         autocomplete="off"
         spellcheck={false}

@@ -1,6 +1,6 @@
 /** Times and durations that stay up to date, with the exact time as a tooltip. */
 import { signal } from '@preact/signals';
-import { formatAge, formatDuration, formatMoment } from '../lib/format/time';
+import { formatAge, formatDuration, formatMoment, isToday } from '../lib/format/time';
 
 export const now = signal(Date.now());
 setInterval(() => {
@@ -37,6 +37,16 @@ export function Moment({ at }: { at: string }) {
   return (
     <time dateTime={at} title={formatMoment(at)}>
       {new Date(at).toLocaleString('en-GB', { dateStyle: 'medium', timeStyle: 'medium' })}
+    </time>
+  );
+}
+
+/** `13:07`, with the day if it is not today. */
+export function ClockTime({ at }: { at: string }) {
+  const day = isToday(at) ? {} : ({ day: 'numeric', month: 'short' } as const);
+  return (
+    <time dateTime={at} title={formatMoment(at)}>
+      {new Date(at).toLocaleString('en-GB', { ...day, hour: '2-digit', minute: '2-digit' })}
     </time>
   );
 }

@@ -4,12 +4,16 @@ import { RUN_DETAILS } from '../api/refresh';
 import type { ErrorReport } from '../api/types';
 import { useRead } from '../api/use-read';
 import { Affected } from '../components/affected';
+import { Badge } from '../components/badge';
+import { MarkButtons } from '../components/cause-marks';
 import { statesOf } from '../components/causes';
 import { Loaded } from '../components/loaded';
 import { PageHeader } from '../components/page-header';
 import { RunLink } from '../components/run-table';
 import { type Column, Table } from '../components/table';
 import { Ago } from '../components/time';
+import { isMarked } from '../lib/cluster/causes';
+import { workflowHref } from '../lib/cluster/versions';
 import { plural } from '../lib/format/text';
 import { runsHref } from '../lib/lists/filters';
 
@@ -37,11 +41,12 @@ const columnsFor = (errors: ErrorKind[]): Column<ErrorKind>[] => [
             {runs}
           </a>{' '}
           <p class="faint">{statesOf(error)}</p>
+          {isMarked(error) && <Badge tone="neutral" label={error.mark} />}
         </>
       );
     },
   },
-  { name: 'Workflow', cell: ({ workflow }) => workflow },
+  { name: 'Workflow', cell: ({ workflow }) => <a href={workflowHref(workflow)}>{workflow}</a> },
   { name: 'Step', kind: 'whole', cell: ({ step }) => (step ? <strong>{step}</strong> : 'workflow code') },
   {
     name: 'Code and message',
@@ -54,11 +59,29 @@ const columnsFor = (errors: ErrorKind[]): Column<ErrorKind>[] => [
         {error.cause && errors.indexOf(error) < CAUSES_WITH_ATTRIBUTES_MAX && (
           <Affected cause={error.cause} count={error.count} />
         )}
+        {error.cause && (
+          <div class="buttons">
+            <MarkButtons cause={{ ...error, cause: error.cause }} />
+          </div>
+        )}
       </>
     ),
   },
   { name: 'Latest run', cell: ({ example }) => <RunLink id={example} /> },
-  { name: 'First seen', kind: 'number wide faint', cell: ({ first }) => <Ago at={first} /> },
+  {
+    name: 'First seen',
+    kind: 'number wide faint',
+    cell: ({ first, build }) => (
+      <>
+        <Ago at={first} />
+        {build && (
+          <p class="build" title={build}>
+            build {build}
+          </p>
+        )}
+      </>
+    ),
+  },
   { name: 'Last seen', kind: 'number', cell: ({ last }) => <Ago at={last} /> },
 ];
 

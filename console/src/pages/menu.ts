@@ -17,6 +17,7 @@ const PAGES: Page[] = [
   { name: 'Workers', path: '/workers', key: 'k' },
   { name: 'Limits', path: '/limits', key: 'l' },
   { name: 'Schedules', path: '/schedules', key: 's' },
+  { name: 'Upcoming', path: '/upcoming', key: 'u' },
   { name: 'Workflows', path: '/workflows', key: 'f' },
   { name: 'Cluster', path: '/cluster', key: 'c' },
   { name: 'Backups', path: '/cluster/backups', key: 'b' },

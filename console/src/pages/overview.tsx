@@ -33,8 +33,8 @@ import { Section } from '../components/section';
 import { Ago } from '../components/time';
 import { OrUnknown } from '../components/unknown';
 import { RunHistorySection } from '../history/section';
-import { RECENT_MINUTES } from '../lib/cluster/causes';
 import { replicationLag } from '../lib/cluster/cluster-summary';
+import { workflowHref } from '../lib/cluster/versions';
 import { OPEN_STATUSES, type ShownStatus, statusStyle } from '../lib/format/status';
 import { formatNumber, plural, sum, toNumber } from '../lib/format/text';
 import { href } from '../lib/links/base-path';
@@ -187,16 +187,14 @@ function useFailureItems({ failing_workflows, missing_workflows = [] }: Overview
   ];
 }
 
-/** Runs that have timed out have no error, and so no cause. */
-const RECENTLY_FAILED = {
-  status: ['failed', 'timed_out'],
-  ended_after: `${RECENT_MINUTES}m ago`,
-} satisfies Filters;
+/** Runs that have timed out have no error, and so no cause. They are news only for so long. */
+const RECENT_MINUTES = 15;
+const TIMED_OUT = { status: 'timed_out', ended_after: `${RECENT_MINUTES}m ago` } satisfies Filters;
 
 function Summary({ overview, causes }: { overview: Overview; causes: Causes | undefined }) {
   const { summary, isKnown } = useAttention();
-  const failed = useRead('/run-counts', queryOf(RECENTLY_FAILED), { everyMs: FAILURES_INTERVAL_MS }).data
-    ?.total;
+  const timedOut = useRead('/run-counts', queryOf(TIMED_OUT), { everyMs: FAILURES_INTERVAL_MS }).data?.total;
+  const failed = sum(causes?.current.map((cause) => cause.failed) ?? []);
   const others =
     useFailureItems(overview).length + overview.workflows.filter((version) => version.stranded).length;
   const open = sum(OPEN_STATUSES.map((status) => toNumber(overview.open_runs[status])));
@@ -215,9 +213,13 @@ function Summary({ overview, causes }: { overview: Overview; causes: Causes | un
       runsHref({ activity: 'retrying' }),
       `${countOf(retrying)} ${retrying.count === 1 ? 'is' : 'are'} retrying`,
     ],
-    !!failed?.count && [
-      runsHref(RECENTLY_FAILED),
-      `${countOf(failed)} failed in the last ${RECENT_MINUTES} minutes`,
+    failed > 0 && [
+      href('/errors'),
+      `${causes?.isComplete ? '' : 'At least '}${plural(failed, 'failed run is', 'failed runs are')} left to repair`,
+    ],
+    !!timedOut?.count && [
+      runsHref(TIMED_OUT),
+      `${countOf(timedOut)} timed out in the last ${RECENT_MINUTES} minutes`,
     ],
     unserved > 0 && [href('/workers'), `${plural(unserved, 'has', 'have')} no worker`],
     !!losses && [href('/errors'), losses],
@@ -226,12 +228,12 @@ function Summary({ overview, causes }: { overview: Overview; causes: Causes | un
   ].filter((problem) => problem !== false);
   const isLive = connection.value === 'live' && !hasNoLeader.value;
   const isWell =
-    isLive && isKnown && warnings && failed && causes?.current.length === 0 && !problems.length && !others;
+    isLive && isKnown && warnings && timedOut && causes?.current.length === 0 && !problems.length && !others;
   return (
     <>
       {open ? plural(open, 'open run') : 'No open runs'}.{' '}
       {problems.map(([link, text]) => (
-        <span key={link}>
+        <span key={text}>
           <a href={link}>{text}</a>.{' '}
         </span>
       ))}
@@ -337,9 +339,13 @@ function Workflows({ overview }: { overview: Overview }) {
       <ul class="lines">
         {versions.map((version) => (
           <li key={`${version.name}@${version.version}`}>
-            <VersionLink version={version} />
+            <a data-row href={workflowHref(version.name)}>
+              {version.name}@v{version.version}
+            </a>
             <span class="faint">
-              {plural(version.open_runs, 'open run')}
+              <a href={runsHref({ workflow: version.name, version: version.version })}>
+                {plural(version.open_runs, 'open run')}
+              </a>
               {!version.served && ', no worker'}
             </span>
           </li>

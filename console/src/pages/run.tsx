@@ -17,7 +17,7 @@ import { Loading } from '../components/loaded';
 import { LongText } from '../components/long-text';
 import { RunLink, RunsSection } from '../components/run-table';
 import { Section } from '../components/section';
-import { Ago, Duration } from '../components/time';
+import { Ago, Duration, Until } from '../components/time';
 import { useInterval } from '../components/use-interval';
 import { versionOf } from '../lib/cluster/versions';
 import { isEnded, shownStatus, statusStyle } from '../lib/format/status';
@@ -33,6 +33,7 @@ import { undoneEntries } from '../lib/timeline/undone';
 import { Actions } from '../run/actions';
 import { DelayedRequests } from '../run/delayed-requests';
 import { ExportDialog } from '../run/export';
+import { Failures } from '../run/failures';
 import { JournalSection } from '../run/journal';
 import { Losses } from '../run/losses';
 import { OpenRequests } from '../run/open-requests';
@@ -145,6 +146,7 @@ function RunDetails({ run, place, allEvents }: { run: Run; place: RunPlace; allE
           <div>
             {hasRequests && isCurrent && <State run={run} rows={rows} />}
             {hasRequests && <Requests run={run} received={requestsOf(rows, lanes, run)} place={place} />}
+            <Failures run={run} lanes={lanes} place={place} isCut={isCut} />
             {(!run.entity || lanes.length > 0) && (
               <Timeline
                 run={run}
@@ -204,11 +206,17 @@ function Facts({ run, isCurrent }: { run: Run; isCurrent: boolean }) {
         </span>
       ))}
       <span>
-        started <Ago at={started} />
+        {run.starts ? 'created' : 'started'} <Ago at={started} />
       </span>
-      <span>
-        {ended ? 'took' : 'open for'} <Duration from={started} to={ended} />
-      </span>
+      {run.starts ? (
+        <span>
+          starts <Until at={run.starts} />
+        </span>
+      ) : (
+        <span>
+          {ended ? 'took' : 'open for'} <Duration from={started} to={ended} />
+        </span>
+      )}
       {generation > 1 && <span>generation {generation}</span>}
       {earlier_generation && (
         <a href={placeHref({ id, generation: earlier_generation })}>Open generation {earlier_generation}</a>

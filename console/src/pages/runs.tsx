@@ -117,7 +117,8 @@ function useRuns(filters: Filters | null, size: number) {
 }
 
 function NoRuns({ filters }: { filters: Filters }) {
-  const { error } = useRead(filters.text ? '/runs/{id}' : null, { id: filters.text ?? '' });
+  const id = filters.search ?? filters.text ?? '';
+  const { error } = useRead(id ? '/runs/{id}' : null, { id });
   if (error instanceof ApiError && error.takenBy)
     return (
       <Empty>

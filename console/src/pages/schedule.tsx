@@ -7,7 +7,7 @@ import { change } from '../api/client';
 import { SCHEDULES } from '../api/refresh';
 import type { Schedule } from '../api/types';
 import { useRead } from '../api/use-read';
-import { Badge } from '../components/badge';
+import { Badge, StatusBadge } from '../components/badge';
 import { Button } from '../components/button';
 import { CommonFacts, DetailHead, DetailPage } from '../components/detail';
 import { Dialog, DialogButton } from '../components/dialog';
@@ -59,12 +59,11 @@ function summaryOf(schedule: Schedule): string {
 const RECENT_COLUMNS: Column<Schedule['recent'][number]>[] = [
   {
     name: 'Result',
-    cell: ({ outcome }) =>
-      outcome === 'started' ? (
-        <Badge label="Started" />
-      ) : (
-        <Badge icon="cross" tone="neutral" label="Not started" />
-      ),
+    cell: ({ outcome, run_status }) => {
+      if (run_status) return <StatusBadge status={run_status} />;
+      if (outcome !== 'started') return <Badge icon="cross" tone="neutral" label="Not started" />;
+      return <Badge icon="play-outline" tone="neutral" label="Started, result not kept" />;
+    },
   },
   {
     name: 'Run',

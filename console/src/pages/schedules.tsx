@@ -5,17 +5,18 @@ import { SCHEDULES } from '../api/refresh';
 import { permits } from '../api/session';
 import type { Schedule } from '../api/types';
 import { useRead } from '../api/use-read';
-import { Badge } from '../components/badge';
+import { Badge, StatusBadge } from '../components/badge';
 import { DialogButton } from '../components/dialog';
 import { TextField } from '../components/fields';
 import { Loaded } from '../components/loaded';
 import { PageHeader } from '../components/page-header';
 import { AddScheduleDialog } from '../components/schedule-dialogs';
 import { type Column, numberColumn, Table } from '../components/table';
-import { Until } from '../components/time';
+import { Ago, Until } from '../components/time';
+import { shownStatus } from '../lib/format/status';
 import { formatNumber, joined, plural } from '../lib/format/text';
 import { href, pathWith } from '../lib/links/base-path';
-import { runsHref } from '../lib/lists/filters';
+import { runHref, runsHref } from '../lib/lists/filters';
 import { scheduleHref, timesOf } from '../lib/schedules/schedules';
 
 const PAGE_SIZE = 100;
@@ -30,6 +31,7 @@ const COLUMNS: Column<Schedule>[] = [
       </a>
     ),
   },
+  { name: 'Last run', cell: LastRun },
   { name: 'Times', kind: 'long', cell: timesOf },
   { name: 'Workflow', cell: ({ workflow }) => <a href={runsHref({ workflow })}>{workflow}</a> },
   numberColumn('Waiting runs', ({ waiting }) => waiting, 'number wide'),
@@ -96,5 +98,15 @@ function summaryOf(schedules: Schedule[], isPart: boolean): string {
 
 export function ScheduleStatus({ schedule: { paused } }: { schedule: Schedule }) {
   if (paused) return <Badge icon="pause" tone="neutral" label="Paused" />;
-  return <Badge label="Active" />;
+  // A green tick would speak for its runs.
+  return <Badge icon="play-outline" tone="neutral" label="Active" />;
+}
+
+function LastRun({ last_run: run }: Schedule) {
+  if (!run) return '–';
+  return (
+    <a href={runHref(run.id)} title={run.id}>
+      <StatusBadge status={shownStatus(run)} /> <Ago at={run.ended ?? run.started} />
+    </a>
+  );
 }

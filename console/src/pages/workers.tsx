@@ -86,10 +86,15 @@ const WORKER_COLUMNS: Column<Worker>[] = [
   {
     name: 'Worker',
     kind: 'whole',
-    cell: ({ name, queue }) => (
+    cell: ({ name, queue, build }) => (
       <>
         {name}
         <p class="faint">queue {queue}</p>
+        {build && (
+          <p class="faint build" title={build}>
+            build {build}
+          </p>
+        )}
       </>
     ),
   },

@@ -1,4 +1,4 @@
-/** One workflow: its versions, which of them new and open runs use, and runs that its code does not fit. */
+/** One workflow: its durations, its versions, which of them new and open runs use, and runs that its code does not fit. */
 import { useRoute } from 'preact-iso/router';
 import { permits } from '../api/session';
 import { useRead } from '../api/use-read';
@@ -8,6 +8,7 @@ import { joined, plural } from '../lib/format/text';
 import { href } from '../lib/links/base-path';
 import { startHref } from '../lib/links/start-link';
 import { runsHref } from '../lib/lists/filters';
+import { Durations } from '../workflow/durations';
 import { OpenRuns } from '../workflow/open-runs';
 import { PauseButton } from '../workflow/pause';
 import { Quarantine } from '../workflow/quarantine';
@@ -45,6 +46,7 @@ export function WorkflowPage() {
             }
           />
           <Quarantine workflow={workflow} />
+          <Durations workflow={workflow.name} />
           <Versions workflow={workflow} />
           {permits('admin') && (
             <>

@@ -5,10 +5,13 @@ import type { Run } from '../api/types';
 import { useRead } from '../api/use-read';
 import { Badge } from '../components/badge';
 import { Loaded } from '../components/loaded';
+import { LogsLink, useLogsTemplate } from '../components/logs-link';
 import { LongText } from '../components/long-text';
 import { type Column, Table } from '../components/table';
+import { now } from '../components/time';
 import { joined } from '../lib/format/text';
 import { formatDuration, formatMoment, formatTime, isToday } from '../lib/format/time';
+import { logsLink } from '../lib/links/logs-link';
 import {
   type AttemptRow,
   attemptRows,
@@ -28,14 +31,20 @@ interface Props {
   undo: Lane | undefined;
 }
 
-export function Attempts({ run: { id, generation }, lane, undo }: Props) {
+export function Attempts({ run: { id, generation, workflow }, lane, undo }: Props) {
+  const template = useLogsTemplate();
   // The items of a map have the entries after that of the map.
   const isOwn = ({ entry }: FailedAttempt) =>
     entry >= lane.entry && entry <= lane.entry + (lane.items?.all ?? 0);
   const params = { id, generation, entry: lane.items ? undefined : lane.entry };
   const reading = useRead('/runs/{id}/attempts', params, { on: isAbout(id) });
   const table = (caption: string, all: FailedAttempt[], of: Lane | undefined) => {
-    const newest = all.toSorted((a, b) => a.ended.localeCompare(b.ended)).slice(-ITEM_ATTEMPTS_MAX);
+    const newest = lane.items ? ofItems(all, lane) : all.toSorted(byEnd);
+    const linkOf = ({ name = of?.name ?? '', attempt, started, duration_ms }: AttemptRow) => {
+      const startedMs = started ? Date.parse(started) : (of?.from ?? 0);
+      const endedMs = duration_ms === undefined ? (of?.to ?? now.value) : startedMs + duration_ms;
+      return template && logsLink(template, { run: id, workflow, step: name, attempt, startedMs, endedMs });
+    };
     const rows = attemptRows(newest, of);
     return (
       <>
@@ -43,12 +52,14 @@ export function Attempts({ run: { id, generation }, lane, undo }: Props) {
         <Table
           kind="attempts"
           caption={caption}
-          columns={columnsFor(lane)}
+          columns={columnsFor(lane, linkOf)}
           rows={lane.items ? rows : splitAtGaps(rows)}
           keyOf={(row) => `${row.entry} ${row.kind} ${row.attempt}`}
           empty="No failed attempts are stored."
         />
-        {newest.length < all.length && <p class="hint">These are the last {newest.length} that failed.</p>}
+        {/* The nodes have forgotten the attempt that has completed the step. */}
+        {!rows.length && <LogsLink to={linkOf({ attempt: Math.max(1, lane.attempts) })} />}
+        {newest.length < all.length && <p class="hint">These are {newest.length} of those that failed.</p>}
         {!lane.items && all.length >= FIRST_KEPT + LAST_KEPT && (
           <p class="hint">
             The cluster keeps the first {FIRST_KEPT} and the last {LAST_KEPT} that failed.
@@ -75,7 +86,17 @@ export function Attempts({ run: { id, generation }, lane, undo }: Props) {
   );
 }
 
-function columnsFor(lane: Lane): Column<AttemptRow>[] {
+const byEnd = (a: FailedAttempt, b: FailedAttempt) => a.ended.localeCompare(b.ended);
+
+/** Those of the items that have failed for good come first, and then the last ones of the others. */
+function ofItems(attempts: FailedAttempt[], { failedItems }: Lane): FailedAttempt[] {
+  const failed = new Set(failedItems.map(({ entry }) => entry));
+  const first = attempts.filter(({ entry }) => failed.has(entry)).slice(0, ITEM_ATTEMPTS_MAX);
+  const others = attempts.filter(({ entry }) => !failed.has(entry)).sort(byEnd);
+  return [...first, ...others.slice(Math.max(0, others.length + first.length - ITEM_ATTEMPTS_MAX))];
+}
+
+function columnsFor(lane: Lane, linkOf: (row: AttemptRow) => string | undefined): Column<AttemptRow>[] {
   const duration = (ms: number | null | undefined) => (ms == null ? '–' : formatDuration(ms));
   const subjectOf = ({ entry = 0, kind, name }: AttemptRow) =>
     joined([lane.items && `item ${entry - lane.entry - 1}`, kind === 'probe' && `probe ${name}`]);
@@ -94,7 +115,15 @@ function columnsFor(lane: Lane): Column<AttemptRow>[] {
     },
     { name: 'Duration', kind: 'number', cell: (row) => duration(row.duration_ms) },
     { name: 'Wait', kind: 'number', cell: (row) => duration(row.wait_ms) },
-    { name: 'Worker', cell: (row) => row.worker ?? '–' },
+    {
+      name: 'Worker',
+      cell: (row) => (
+        <>
+          {row.worker ?? '–'} {row.build && <span class="faint name">build {row.build}</span>}{' '}
+          <LogsLink to={linkOf(row)} />
+        </>
+      ),
+    },
     {
       name: 'Result',
       kind: 'long',

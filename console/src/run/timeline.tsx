@@ -25,6 +25,8 @@ import {
 } from '../lib/timeline/time-axis';
 import {
   hasFailed,
+  isWork,
+  LANES_MAX,
   type Lane,
   laneOfRun,
   laneStatus,
@@ -33,7 +35,6 @@ import {
   periodLabel,
 } from '../lib/timeline/timeline';
 
-const LANES_MAX = 40;
 const TICKS_MAX = 6;
 const TICK_WIDTH_PX = 80;
 /** With more children than this, those that they have started in turn are only on their own pages. */
@@ -95,7 +96,11 @@ function Chart({ lanes, markers, run, place }: Props) {
   const end = run.ended ? Date.parse(run.ended) : Math.max(now.value, start + 1);
   const moments = lanes.flatMap((lane) => [lane.from, lane.to ?? end, ...lane.periods.map((p) => p.from)]);
   const known = [...moments, ...markers.map((marker) => marker.at)].filter((moment) => moment < end);
-  const axis = timeAxis([start, end, ...known]);
+  const work = lanes.flatMap((lane) => lane.periods).filter(isWork);
+  const axis = timeAxis(
+    [start, end, ...known],
+    work.map(({ from, to }) => ({ from, to: to ?? end })),
+  );
   const ticks = ticksOf(axis, Math.min(TICKS_MAX, widthPx / TICK_WIDTH_PX));
   const tickTexts = tickLabels(ticks);
   const shown = lanes.filter(({ entry }, index) => index >= lanes.length - LANES_MAX || entry === place.step);

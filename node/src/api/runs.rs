@@ -1,6 +1,7 @@
 //! Implements the `Runs` service, which starts, reads and changes runs.
 
 mod end;
+mod errors;
 mod filters;
 mod journal;
 mod lists;
@@ -133,6 +134,7 @@ grpc_service! {
         restart(v1::RestartRequest) -> v1::StartReply;
         preview_restart(v1::RestartRequest) -> v1::RestartPreview;
         list_errors(v1::ListErrorsRequest) -> v1::ListErrorsReply;
+        mark_cause(v1::MarkCauseRequest) -> v1::MarkCauseReply;
         list_steps(v1::ListStepsRequest) -> v1::ListStepsReply;
         watch(v1::WatchRequest) -> WatchStream;
     }

@@ -4,6 +4,7 @@ mod definition;
 mod list;
 mod requested_runs;
 pub(super) mod routes;
+mod upcoming;
 
 use std::sync::Arc;
 
@@ -17,8 +18,9 @@ use holdfast_scheduler::{
     entry::{ChangeSchedule, ClientCommand, ScheduleChange, ScheduledTime, Timing},
     ids::{Name, RequestId, RunId},
     reply::{Rejected, Reply},
-    rows::TypedRows,
+    rows::{Fault, ReadRows, TypedRows},
     values::schedule::{Schedule, ScheduleState, TimeOutcome},
+    views,
 };
 
 use super::{Api, Call, access::Caller, freshness, requested_freshness, status};
@@ -37,6 +39,7 @@ grpc_service! {
         create(v1::CreateScheduleRequest) -> v1::ScheduleReply;
         update(v1::UpdateScheduleRequest) -> v1::ScheduleReply;
         list(v1::ListSchedulesRequest) -> v1::ListSchedulesReply;
+        list_upcoming(v1::ListUpcomingRequest) -> v1::ListUpcomingReply;
         get(v1::GetScheduleRequest) -> v1::ScheduleReply;
         pause(v1::PauseScheduleRequest) -> v1::ScheduleReply;
         resume(v1::ResumeScheduleRequest) -> v1::ScheduleReply;
@@ -189,12 +192,14 @@ impl SchedulesApi {
         let (schedule, position) = self.find(partition, &name, freshness).await?;
         let (found, now) = (Arc::clone(&schedule), partition.approximate_now());
         let read = self.0.read(partition, Freshness::Stale, move |rows| {
-            Overdue::find(rows, &found, now)
+            let mut info = with_last_run(rows, &found, Overdue::find(rows, &found, now)?)?;
+            add_statuses(rows, &mut info.recent)?;
+            Ok(info)
         });
-        let (overdue, _) = read.await?;
+        let (info, _) = read.await?;
         Ok(v1::ScheduleReply {
             position: Some(position),
-            schedule: Some(details(&schedule, overdue)),
+            schedule: Some(details(&schedule, info)),
         })
     }
 
@@ -258,8 +263,7 @@ fn invalid(error: &BadTiming) -> Status {
 }
 
 /// A schedule with the input of its runs and its next times.
-fn details(schedule: &Schedule, overdue: Option<Overdue>) -> v1::ScheduleInfo {
-    let mut info = summary(schedule, overdue);
+fn details(schedule: &Schedule, mut info: v1::ScheduleInfo) -> v1::ScheduleInfo {
     info.input = schedule.spec.start.input.clone();
     let caller = Caller::current().for_workflow(schedule.spec.start.workflow.as_str());
     caller.hide(&mut info.input);
@@ -273,6 +277,35 @@ fn details(schedule: &Schedule, overdue: Option<Overdue>) -> v1::ScheduleInfo {
 }
 
 /// A schedule in a list, without the input of its runs.
+fn with_last_run<R: ReadRows + ?Sized>(
+    rows: &R,
+    schedule: &Schedule,
+    overdue: Option<Overdue>,
+) -> Result<v1::ScheduleInfo, Fault> {
+    let newest = schedule
+        .newest
+        .map(|newest| views::run(rows, &schedule.run_id(newest.time)));
+    // The schedule may have had another workflow then, which is not for everybody who sees it now.
+    let run = newest.transpose()?.flatten();
+    let run = run.filter(|run| *run.workflow() == schedule.spec.start.workflow);
+    Ok(v1::ScheduleInfo {
+        last_run: run.map(|run| wire::describe::summary(&run.summary())),
+        ..summary(schedule, overdue)
+    })
+}
+
+fn add_statuses<R: ReadRows + ?Sized>(rows: &R, times: &mut [v1::PastTime]) -> Result<(), Fault> {
+    for past in times {
+        if past.outcome() == v1::TimeOutcome::Started
+            && let Some(run) = views::run(rows, &RunId::from_stored(&past.run_id))?
+        {
+            past.set_run_status(wire::status_to_wire(run.status()));
+        }
+    }
+    Ok(())
+}
+
+/// What the row of a schedule says, without the input of its runs.
 fn summary(schedule: &Schedule, overdue: Option<Overdue>) -> v1::ScheduleInfo {
     let spec = &schedule.spec;
     let (next, pause_reason) = match &schedule.state {
@@ -286,6 +319,7 @@ fn summary(schedule: &Schedule, overdue: Option<Overdue>) -> v1::ScheduleInfo {
         outcome: outcome_to_wire(past.outcome).into(),
         last_missed: last_missed(&spec.timing, past).as_ref().map(time_to_wire),
         superseded: past.outcome == TimeOutcome::Superseded,
+        run_status: v1::RunStatus::Unspecified.into(),
     });
     let waiting = schedule.waiting.len() + schedule.requested.len();
     v1::ScheduleInfo {
@@ -310,6 +344,7 @@ fn summary(schedule: &Schedule, overdue: Option<Overdue>) -> v1::ScheduleInfo {
         next,
         waiting: u32::try_from(waiting).unwrap_or(u32::MAX),
         recent: recent.collect(),
+        last_run: None,
         serial_key: wire::describe::serial_key(&spec.start.order),
         priority: spec.start.order.priority.0,
         tenant: wire::describe::tenant(&spec.start.order),

@@ -333,6 +333,11 @@ fn worker_info(
         failing: trouble.is_failing,
         failing_steps: trouble.failing_steps.iter().map(Name::to_string).collect(),
         stalled: trouble.is_stalled,
+        build: session
+            .build
+            .as_ref()
+            .map(Name::to_string)
+            .unwrap_or_default(),
     }
 }
 

@@ -3,6 +3,7 @@
 mod batch;
 mod candidate;
 mod check;
+mod history;
 mod move_runs;
 mod retire;
 pub(super) mod routes;
@@ -64,6 +65,7 @@ grpc_service! {
     workflows_server::Workflows for WorkflowsApi {
         list(v1::ListWorkflowsRequest) -> v1::ListWorkflowsReply;
         get_input(v1::GetInputRequest) -> v1::GetInputReply;
+        get_history(v1::GetHistoryRequest) -> v1::WorkflowHistory;
         set_current(v1::SetCurrentRequest) -> v1::SetCurrentReply;
         set_ramp(v1::SetRampRequest) -> v1::SetRampReply;
         set_paused(v1::SetPausedRequest) -> v1::SetPausedReply;

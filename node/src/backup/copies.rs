@@ -292,6 +292,7 @@ impl Partition {
             protocol: Protocol::FIRST,
             entities: Vec::new(),
             capacity: None,
+            build: None,
         };
         let mut partition = Self {
             group,

@@ -61,6 +61,7 @@ pub enum Change {
         generation: Generation,
         version: Version,
         status: Status,
+        started: Timestamp,
     },
     /// A run published a view.
     View { run: RunRef, view: Name },
@@ -183,6 +184,7 @@ impl ChangeRecorder {
                     generation: run.generation,
                     version: run.version,
                     status: run.status(),
+                    started: run.started,
                 });
             }
             Some(_) => {}
@@ -201,6 +203,7 @@ impl ChangeRecorder {
                 generation: run.generation,
                 version: run.version,
                 status: run.end.status(),
+                started: run.started,
             });
         }
     }

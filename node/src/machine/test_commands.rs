@@ -26,6 +26,7 @@ pub fn attach() -> ClientCommand {
         protocol: Protocol::FIRST,
         entities: Vec::new(),
         capacity: None,
+        build: None,
     })
 }
 

@@ -80,7 +80,7 @@ impl LeaderEvents {
 
 /// The outcome of an attempt, as the metrics name it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Outcome {
+pub(super) enum Outcome {
     Completed,
     Failed,
     Withdrawn,
@@ -102,7 +102,7 @@ const OUTCOMES: [&str; 7] = [
 ];
 
 impl Outcome {
-    fn of(state: &str, ending: Option<Ending>) -> Self {
+    pub(super) fn of(state: &str, ending: Option<Ending>) -> Self {
         match (ending, state) {
             (Some(Ending::Done), _) => Self::Completed,
             (Some(Ending::Failed), _) => Self::Failed,

@@ -26,7 +26,7 @@ const POLICY: &str = "default-src 'self'; frame-ancestors 'none'; connect-src 's
 const ASSETS: &str = "assets/";
 /// The first parts of the paths of all pages, as `console/src/app.tsx` has them. A run ID follows
 /// `runs`, and may contain dots.
-const PAGES: [&str; 10] = [
+const PAGES: [&str; 11] = [
     "",
     "cluster",
     "errors",
@@ -34,6 +34,7 @@ const PAGES: [&str; 10] = [
     "runs",
     "schedules",
     "start",
+    "upcoming",
     "waits",
     "workers",
     "workflows",

@@ -22,8 +22,8 @@ use holdfast_scheduler::{
 };
 
 use super::{
-    KEYS, Retention, Settings, at_start, backups, kept, lifetime_in_cluster, log_filter, sites,
-    snapshot_rate, workflow_retention::WorkflowRetention,
+    KEYS, Retention, Settings, at_start, backups, kept, lifetime_in_cluster, log_filter, logs_link,
+    sites, snapshot_rate, workflow_retention::WorkflowRetention,
 };
 use crate::machine::Engine;
 
@@ -70,6 +70,9 @@ pub fn description(name: &str) -> &'static str {
     if name == LEVEL_HOLD {
         return "whether nodes can return to the older release after all of them are upgraded";
     }
+    if name == logs_link::SETTING {
+        return logs_link::ABOUT;
+    }
     if name == CLOCK_JUMP {
         return "the clock of the cluster may jump forward up to this time, although the nodes do not know whether theirs are right";
     }
@@ -103,6 +106,7 @@ pub fn verify(name: &str, value: &str) -> Result<(), String> {
             CLOCK_JUMP,
             SPREAD_AFTER,
             sites::PREFERRED,
+            logs_link::SETTING,
             trouble::SETTING,
             trouble::LOSSES_SETTING,
         ],
@@ -129,6 +133,7 @@ pub fn verify(name: &str, value: &str) -> Result<(), String> {
         sites::PREFERRED => sites::parse(value).map(drop),
         SNAPSHOT_RATE => snapshot_rate(value).map(drop),
         LOG_FILTER => log_filter::parse_strictly(value).map(drop),
+        logs_link::SETTING => logs_link::verify(value),
         LEVEL_HOLD => flag(value).map(drop),
         CLOCK_JUMP => point_in_time(value).map(drop),
         SPREAD_AFTER if value.eq_ignore_ascii_case(NEVER) => Ok(()),
@@ -167,6 +172,8 @@ pub fn describe_change(name: &str, value: &str) -> String {
         _ if name == LEVEL_HOLD => {
             "the feature level rises as soon as all nodes are up and support a newer one; older releases cannot read the data from then on".to_owned()
         }
+        "" if name == logs_link::SETTING => "attempts have no link to their logs".to_owned(),
+        value if name == logs_link::SETTING => format!("attempts link to their logs at {value}"),
         "" if name == CLOCK_JUMP => {
             "the clock of the cluster jumps only if the nodes know that their clocks are right".to_owned()
         }

@@ -8,6 +8,7 @@ mod access;
 mod backups;
 mod children;
 mod deploys;
+mod durations;
 mod failover;
 mod http;
 mod large_values;

@@ -71,3 +71,8 @@ pub fn optional_id(id: u64) -> Option<String> {
 pub fn snake_case(name: &str) -> String {
     name.replace('-', "_")
 }
+
+/// A count as a JSON number. Larger ones become the largest that fits.
+pub fn number(count: u64) -> u32 {
+    u32::try_from(count).unwrap_or(u32::MAX)
+}

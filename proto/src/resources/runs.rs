@@ -462,6 +462,8 @@ pub struct StepInFlight {
     since: Option<String>,
     /// Name of the worker that executes the step.
     worker: Option<String>,
+    /// Build of that worker.
+    build: Option<String>,
     /// If a map executes the step for one of its items: the position of the item, from 0.
     item: Option<u32>,
     #[serde(flatten)]
@@ -477,6 +479,7 @@ impl From<v1::StepInfo> for StepInFlight {
             undoes: format::optional_text(step.undoes),
             since: format::optional_time(step.since_unix_ms),
             worker: format::optional_text(step.worker),
+            build: format::optional_text(step.build),
             item: step.item,
             step: step.step.unwrap_or_default().into(),
         }
@@ -503,6 +506,10 @@ pub struct FailedAttempt {
     wait_ms: Option<u64>,
     /// Name of the worker that executed the attempt.
     worker: Option<String>,
+    /// Build of that worker.
+    build: Option<String>,
+    /// The setting `logs.link` with the values of this attempt. `null` without that setting.
+    logs_link: Option<String>,
     /// Code of a terminal error, or `RETRYABLE`, `THROTTLED`, `PANICKED`, `UNSURE`, `TIMED_OUT` or `LOST`.
     code: String,
     message: String,
@@ -530,6 +537,8 @@ impl From<v1::FailedAttempt> for FailedAttempt {
             duration_ms: ended.saturating_sub(started),
             wait_ms: attempt.wait_ms,
             worker: format::optional_text(attempt.worker),
+            build: format::optional_text(attempt.build),
+            logs_link: format::optional_text(attempt.logs_link),
             code: attempt.code,
             text: text_of(&attempt.message),
             details: details_of(&attempt.message),

@@ -7,7 +7,7 @@ use super::{
     attributes::{self, Attributes},
     format,
     payload::Payload,
-    runs::Status,
+    runs::{RunSummary, Status},
 };
 use crate::v1;
 
@@ -89,6 +89,8 @@ pub struct PastTime {
     last_missed: Option<String>,
     /// Set for missed times that were within the catch-up window, and of which only the newest one counted.
     superseded: bool,
+    /// Status of the run that this time has started, unless that is deleted. `null` in lists.
+    run_status: Option<Status>,
 }
 
 /// A schedule, which starts runs at certain times.
@@ -141,6 +143,8 @@ pub struct Schedule {
     overdue_since: Option<String>,
     /// ID of the open run because of which the next one is overdue.
     blocking_run: Option<String>,
+    /// The run that it has started last, without its error. `null` if there is none, or if it is deleted.
+    last_run: Option<RunSummary>,
 }
 
 impl From<v1::ScheduleInfo> for Schedule {
@@ -151,6 +155,7 @@ impl From<v1::ScheduleInfo> for Schedule {
             outcome: past.outcome().into(),
             last_missed: past.last_missed.as_ref().map(|last| last.local.clone()),
             superseded: past.superseded,
+            run_status: (past.run_status != 0).then(|| past.run_status().into()),
         });
         Self {
             recent: recent.collect(),
@@ -177,12 +182,35 @@ impl From<v1::ScheduleInfo> for Schedule {
             input_is_template: schedule.input_is_template,
             overdue_since: format::optional_time(schedule.overdue_since_unix_ms),
             blocking_run: format::optional_text(schedule.blocking_run_id),
+            last_run: schedule.last_run.map(RunSummary::from),
         }
     }
 }
 
 fn local(time: Option<&v1::ScheduledTime>) -> String {
     time.map(|time| time.local.clone()).unwrap_or_default()
+}
+
+/// A run that starts later.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct UpcomingStart {
+    #[schema(format = DateTime)]
+    at: String,
+    /// Run ID. The run of a schedule does not exist before this time.
+    run: String,
+    workflow: String,
+    schedule: Option<Schedule>,
+}
+
+impl From<v1::UpcomingStart> for UpcomingStart {
+    fn from(start: v1::UpcomingStart) -> Self {
+        Self {
+            at: format::time(start.at_unix_ms),
+            run: start.run_id,
+            workflow: start.workflow,
+            schedule: start.schedule.map(Schedule::from),
+        }
+    }
 }
 
 /// A run that existed before it was requested.

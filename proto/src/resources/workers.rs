@@ -21,6 +21,8 @@ pub struct Worker {
     queue: String,
     /// SDK and its version. `null` if the worker is not connected, or written in another language.
     sdk: Option<String>,
+    /// Name of its code. `null` if it has none.
+    build: Option<String>,
     /// Workflows that the worker can execute.
     workflows: Vec<WorkflowName>,
     /// Steps that the worker can execute.
@@ -120,6 +122,7 @@ impl From<v1::WorkerInfo> for Worker {
             process: worker.process,
             queue: worker.queue,
             sdk: format::optional_text(worker.sdk),
+            build: format::optional_text(worker.build),
             workflows: workflows.collect(),
             steps: worker.steps,
             slots: worker.slots,

@@ -27,7 +27,7 @@ from .answers import Answer, AsyncAnswer, deliver
 from .writer import Writer
 
 PROTOCOL = 2
-FEATURES: list[wire.Feature] = ["look_ahead", "reread", "shutting_down", "overdue", "processes"]
+FEATURES: list[wire.Feature] = ["look_ahead", "reread", "shutting_down", "overdue", "processes", "builds"]
 """The additions to the protocol that this package uses if its host has them."""
 HELLO_WITHIN_S = 20
 # A longer first frame is the text of another program.

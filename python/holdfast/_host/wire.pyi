@@ -291,7 +291,7 @@ class Failure(TypedDict):
     # The id of a child run.
     run: str | None
 
-Feature: TypeAlias = Literal["look_ahead", "reread", "shutting_down", "watchdog", "overdue", "processes"]
+Feature: TypeAlias = Literal["look_ahead", "reread", "shutting_down", "watchdog", "overdue", "processes", "builds"]
 
 class Filter(TypedDict):
     attributes: NotRequired[dict[str, Attribute]]
@@ -949,6 +949,7 @@ class WatchdogChannel(TypedDict):
     secret: str
 
 class WorkerSpec(TypedDict):
+    build: NotRequired[str | None]
     capacity: NotRequired[int | None]
     frozen_after_ms: NotRequired[Ms | None]
     grace_ms: NotRequired[Ms | None]

@@ -1,7 +1,7 @@
 """`Registry`: the code and the options of one worker, checked and described for the host."""
 
 import asyncio
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from types import ModuleType
 from typing import Any, Literal, TypedDict
@@ -28,6 +28,8 @@ class WorkerOptions(TypedDict, total=False):
 
     Attributes:
         name: The name in lists of workers. By default it has the queue, the machine and the process.
+        build: A name for its code, such as the hash of a commit. Errors say with which build they began. The default is
+            the variable `HOLDFAST_BUILD`, or else a digest of the program's imported files.
         capacity: How many steps it executes at the same time. It takes runs only while it has room, so a backlog stays
             in the cluster for other workers. Without a capacity, the steps of its own runs begin at once.
         slots: How many steps of other workers' runs it executes at the same time. The default is the capacity, or 64
@@ -43,6 +45,7 @@ class WorkerOptions(TypedDict, total=False):
     """
 
     name: str
+    build: str
     capacity: int
     slots: int
     grace: Duration
@@ -119,6 +122,11 @@ class Registry:
         # Other programs may send it as an ordinary string.
         if (path := input.secret_field()) is not None:
             log.warning("the input%s of %s is a secret, %s", path, what, advice)
+
+    def functions(self) -> list[Callable[..., Any]]:
+        handlers = [handler for entity in self.entities.values() for handler in entity.handlers.values()]
+        found = [one.function for one in self.workflows.values()] + [one.function for one in self.steps.values()]
+        return [function for function in found + [one.function for one in handlers] if function]
 
     def describe(self, number: int, version: str) -> wire.WorkerSpec:
         """Returns the fields of the call `serve`."""

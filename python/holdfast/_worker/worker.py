@@ -22,6 +22,7 @@ from .._errors import ClientError, ErrorKind, HostError
 from .._places import place_of
 from .._step.helpers import count_helpers_of_attempts
 from .._step.threads import in_thread, pause
+from .build import build_of
 from .guest import Guest
 from .older_code import note_start, note_stop
 from .registry import Code, Registry, WorkerOptions
@@ -175,6 +176,7 @@ class Worker:
             self._code, self._queue, self._options, has_codec=self._connection.has_codec
         )
         self._registry.loop = loop
+        self._build = build_of(self._options.get("build"), self._registry.functions())
         if self._process is not None:
             self._reset()
         self._connect()
@@ -198,6 +200,8 @@ class Worker:
             spec = self._guest.add(self._registry)
             if "overdue" in pipe.features:
                 spec["if_stuck"] = "exit" if self._exits_if_stuck else "go_on"
+            if "builds" in pipe.features:
+                spec["build"] = self._build
             self._served = pipe.call({"serve": spec})
         except BaseException:
             pipe.kill()

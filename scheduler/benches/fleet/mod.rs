@@ -61,6 +61,7 @@ impl Fleet {
             protocol: Protocol::ENTITIES,
             entities: Vec::new(),
             capacity: None,
+            build: None,
         }
     }
 

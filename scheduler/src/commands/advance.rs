@@ -25,7 +25,7 @@ use crate::{
     apply_context::ApplyContext,
     bounds,
     commands::{
-        deploys::{diverged_runs, pause_workflow, upgrade_at_fold::upgrade},
+        deploys::{builds, diverged_runs, pause_workflow, upgrade_at_fold::upgrade},
         entities,
         leases::{grant_lease::grant_local_step_leases, lost_lease::lose_driver_lease, room},
         limits::limited_undos,
@@ -164,6 +164,12 @@ struct Changes {
     quarantine: Option<String>,
 }
 
+impl Changes {
+    fn fails_run(&self) -> bool {
+        self.quarantine.is_some() || matches!(self.end, Some(End::Failed { .. }))
+    }
+}
+
 /// Records what the driver sends, decides whether it keeps its lease, and grants it the next steps.
 fn advance_run<R: Rows>(
     context: &mut ApplyContext<'_, R>,
@@ -253,6 +259,11 @@ fn record_changes<R: Rows>(
     if accepts_operations && changes.folded.is_none() {
         reopen_waits(context, run, advance)?;
         rename_receives(context, run, &advance.receives)?;
+    }
+    if advance.failure.is_some() || changes.fails_run() {
+        builds::record_failed_function(context, run);
+    } else if accepts_operations && run.step_failures.function.is_some() {
+        run.step_failures.set_function(None);
     }
     if let Some(failure) = &advance.failure {
         record_workflow_failure(context, run, failure, advance)?;

@@ -1,5 +1,6 @@
 //! Which version of a workflow a run has, and where a run goes whose journal does not fit its code.
 
+pub mod builds;
 pub mod deploy;
 pub mod diverged_runs;
 pub mod move_run;

@@ -40,6 +40,8 @@ pub struct Attach {
     pub protocol: Protocol,
     /// Those of the workflows that are entities.
     pub entities: Vec<(Name, Version, EntitySpec)>,
+    /// The name of the worker's code. Workers before release 0.6.0 have none.
+    pub build: Option<Name>,
 }
 
 /// A worker gives this partition another share of its capacity.

@@ -61,6 +61,7 @@ fn session() -> Session {
         protocol: Protocol::FIRST,
         limits: Vec::new(),
         capacity: None,
+        build: None,
     }
 }
 

@@ -39,6 +39,18 @@ impl Deadlines {
         due.map(|(_, run)| RunId::from_stored(&String::from_utf8_lossy(run)))
     }
 
+    /// The deadlines after this one, in order.
+    pub fn after(&self, time: Timestamp, run: &RunId) -> impl Iterator<Item = (Timestamp, RunId)> {
+        let last = (time, run.as_str().as_bytes());
+        let later = self
+            .chunks
+            .range(self.chunk_of(last)..)
+            .flat_map(Chunk::all);
+        later
+            .skip_while(move |deadline| *deadline <= last)
+            .map(|(due, run)| (due, RunId::from_stored(&String::from_utf8_lossy(run))))
+    }
+
     /// Does nothing if the deadline is there already.
     pub fn insert(&mut self, due: Timestamp, run: &RunId) {
         let deadline = (due, run.as_str().as_bytes());

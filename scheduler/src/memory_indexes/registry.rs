@@ -1,4 +1,4 @@
-//! `Registry`: the workers, the paused workflows and the names of the schedules, which no command has to scan for.
+//! `Registry`: the workers and their builds, the paused workflows and the names of the schedules, which no command has to scan for.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -9,7 +9,11 @@ use crate::{
     effect::Needs,
     ids::{Name, SessionId},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row},
-    values::run::Session,
+    time::Timestamp,
+    values::{
+        build::{Build, FailedBuild},
+        run::Session,
+    },
 };
 
 type SessionsByName = BTreeMap<Name, BTreeSet<SessionId>>;
@@ -21,6 +25,7 @@ pub struct Registry {
     /// Only sessions that have registered steps.
     by_queue: SessionsByName,
     with_capacity: usize,
+    builds: BTreeMap<Key, Arc<Build>>,
     paused_workflows: BTreeSet<Name>,
     schedules: BTreeSet<Name>,
 }
@@ -33,6 +38,7 @@ impl Registry {
             Key::Session(SessionId(0)),
             Key::Workflow(first_name()),
             Key::Schedule(first_name()),
+            Key::Build(Timestamp(0), first_name(), first_name()),
         ] {
             let all = KeyRange::starting_at(first, PrefixDepth::Kind);
             rows.scan(&all, &mut |key, row| {
@@ -58,6 +64,10 @@ impl Registry {
             (Key::Workflow(name), _) => drop(self.paused_workflows.remove(name)),
             (Key::Schedule(name), Some(_)) => drop(self.schedules.insert(name.clone())),
             (Key::Schedule(name), None) => drop(self.schedules.remove(name)),
+            (Key::Build(..), Some(Row::Build(build))) => {
+                self.builds.insert(key.clone(), Arc::clone(build));
+            }
+            (Key::Build(..), _) => drop(self.builds.remove(key)),
             _ => {}
         }
     }
@@ -116,6 +126,22 @@ impl Registry {
             .chain(only)
             .filter_map(|id| self.session(*id))
             .filter(|session| session.can_take(needs))
+    }
+
+    /// In the order of their arrival.
+    pub fn builds(&self) -> impl DoubleEndedIterator<Item = &Build> + ExactSizeIterator {
+        self.builds.values().map(Arc::as_ref)
+    }
+
+    /// When the build had arrived on which something has failed.
+    pub fn arrival_of(&self, failed: &FailedBuild) -> Option<Timestamp> {
+        let of_name = self.builds().filter(|build| build.name == failed.name);
+        // Each partition has its own clock, and sees a worker arrive at its own time.
+        let nearest = of_name.min_by_key(|build| {
+            let left = build.left.unwrap_or(failed.at);
+            build.arrived.since(failed.at).max(failed.at.since(left))
+        });
+        nearest.map(|build| build.arrived)
     }
 
     /// Whether any worker has a capacity.

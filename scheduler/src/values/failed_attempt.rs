@@ -19,6 +19,8 @@ pub struct FailedAttempt {
     /// The planned time until the next attempt. `None` if none was planned.
     pub wait: Option<Millis>,
     pub worker: Option<Name>,
+    /// That of the worker.
+    pub build: Option<Name>,
     pub code: String,
     pub message: String,
     /// Empty if the worker has sent none.

@@ -3,12 +3,15 @@
 pub mod api_keys;
 pub mod attribute;
 pub mod audit;
+pub mod build;
 pub mod capacity;
 pub mod cause;
+pub mod cause_mark;
 pub mod child;
 pub mod child_id;
 pub mod cluster_call;
 pub mod dead_letter;
+pub mod durations;
 pub mod ended_operations;
 pub mod ended_runs;
 pub mod entity;

@@ -2,12 +2,15 @@
 
 use super::{AnyRun, Reader};
 use crate::{
+    commands::steps::failed_attempts,
     ids::{Name, RunId},
     reply::End,
     rows::{Fault, ReadRows, TypedRows},
     time::Timestamp,
     values::{
+        build::FailedBuild,
         cause::{Cause, first_quote},
+        failed_attempt::FailedAttempt,
         run::{FailedStep, Mode, Run},
     },
 };
@@ -79,6 +82,36 @@ pub fn errors(run: &AnyRun, hides_quotes: bool) -> Vec<RunError> {
     errors
 }
 
+/// The build with which an error of this step has begun, or one of the workflow function.
+pub fn first_failed_build<R: ReadRows + ?Sized>(
+    rows: &R,
+    run: &AnyRun,
+    step: Option<&Name>,
+) -> Result<Option<FailedBuild>, Fault> {
+    let Some(step) = step else {
+        return Ok(match run {
+            AnyRun::Live(run) => run.step_failures.function.clone(),
+            AnyRun::Final(run) => run.failed_function.clone(),
+        });
+    };
+    let mut attempts = failed_attempts::list(rows, run)?;
+    attempts.retain(|attempt| attempt.name == *step);
+    attempts.sort_by_key(|attempt| attempt.ended);
+    // Earlier attempts may have had another error, on another build.
+    let kind_of = |attempt: &FailedAttempt| {
+        let cause = Cause::new(run.workflow(), None, None, &attempt.message);
+        (attempt.code.clone(), cause)
+    };
+    let last_kind = attempts.last().map(|last| kind_of(last));
+    let first = attempts
+        .iter()
+        .find(|attempt| Some(kind_of(attempt)) == last_kind);
+    Ok(first.and_then(|first| {
+        let (name, at) = (first.build.clone()?, first.ended);
+        Some(FailedBuild { name, at })
+    }))
+}
+
 /// The losses of a run, the newest first. The name of a request stands for the step.
 pub fn losses<R: ReadRows + ?Sized>(
     rows: &R,
@@ -132,7 +165,9 @@ fn errors_of_open_run(run: &Run) -> Vec<RunError> {
     if let Mode::Quarantined { evidence, .. } = &run.mode {
         // Notices of trouble, which are stored, do not use this one.
         let reason = crate::explain::without_panic(evidence);
-        errors.push(RunError::new(workflow, None, None, &reason, run.started));
+        let failed = run.step_failures.function.as_ref();
+        let at = failed.map_or(run.started, |failed| failed.at);
+        errors.push(RunError::new(workflow, None, None, &reason, at));
     }
     if let Some(end) = run.planned_end() {
         let step = run.failed_step(end);

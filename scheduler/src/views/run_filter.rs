@@ -31,6 +31,8 @@ pub struct Filter {
     pub has_full_queue: bool,
     /// A part of the ID or of an error message, in lower case.
     pub text: Option<String>,
+    /// The same, or a part of the tenant or of the value of an attribute.
+    pub search: Option<String>,
     pub reader: Reader,
 }
 
@@ -112,15 +114,34 @@ impl Filter {
             return Ok(None);
         }
         let has_text_in_id = self.has_text(id.as_str());
+        let is_found_without_error = self.finds_without_error(&summary);
         let mut errors = errors(&run, self.reader.hides_quotes);
         if self.error.may_match_loss() {
             errors.extend(losses(rows, id, &self.reader)?);
         }
         summary.error = errors.into_iter().find(|error| {
-            self.error.matches(error) && (has_text_in_id || self.has_text(&error.message))
+            self.error.matches(error)
+                && (has_text_in_id || self.has_text(&error.message))
+                && (is_found_without_error || self.finds(&error.message))
         });
-        let needs_error = self.error.is_set() || !has_text_in_id;
+        let needs_error = self.error.is_set() || !has_text_in_id || !is_found_without_error;
         Ok((summary.error.is_some() || !needs_error).then_some(summary))
+    }
+
+    fn finds_without_error(&self, run: &Summary) -> bool {
+        let mut values = run.attributes.values();
+        self.finds(run.id.as_str())
+            || run
+                .order
+                .tenant
+                .iter()
+                .any(|tenant| self.finds(tenant.as_str()))
+            || values.any(|value| self.finds(&value.to_string()))
+    }
+
+    fn finds(&self, searched: &str) -> bool {
+        let search = self.search.as_ref();
+        search.is_none_or(|search| searched.to_lowercase().contains(search))
     }
 
     fn matches_summary(&self, run: &Summary) -> bool {

@@ -350,6 +350,7 @@ fn a_worker_registers_at_most_a_thousand_workflows_and_steps() {
             protocol: Protocol::FIRST,
             entities: Vec::new(),
             capacity: None,
+            build: None,
         }))
     };
     let max = bounds::REGISTRATIONS_PER_SESSION_MAX;

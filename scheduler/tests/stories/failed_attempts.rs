@@ -110,6 +110,7 @@ fn an_error_outlives_its_worker_the_success_of_its_step_and_the_end_of_its_run()
         code: "RETRYABLE".into(),
         message: "refused".into(),
         traceback: String::new(),
+        build: None,
     };
     assert_eq!(attempts(&story, &id), [Arc::new(expected)]);
     collect(&mut story);

@@ -319,3 +319,33 @@ fn a_run_is_found_by_its_end_after_a_jump_of_the_clock_and_with_a_retention_of_i
         .put(index_rows::workflow_end_key(&run), Row::Mark);
     assert_eq!(listed(&story, &ended), "done");
 }
+
+#[test]
+fn a_search_finds_the_value_of_any_attribute_in_any_letter_case_and_a_text_does_not() {
+    let mut story = Story::new();
+    story.worker("w1");
+    for (id, attribute, value) in [
+        ("a", "customer", "ACME Corp"),
+        ("b", "buyer", "acme"),
+        ("c", "acme", "other"),
+    ] {
+        let attributes = vec![(name(attribute), Attribute::text(value).unwrap())];
+        story.wait(1).send(ClientCommand::Start(Start {
+            attributes,
+            ..start(id, "1")
+        }));
+    }
+    retrying(&mut story, "d", "Acme does not answer");
+    story.wait(1).start("acme-1");
+    let acme = Some("acme".to_owned());
+    let search = Filter {
+        search: acme.clone(),
+        ..Filter::default()
+    };
+    assert_eq!(listed(&story, &search), "acme-1 d b a");
+    let text = Filter {
+        text: acme,
+        ..Filter::default()
+    };
+    assert_eq!(listed(&story, &text), "acme-1 d");
+}

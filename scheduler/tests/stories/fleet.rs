@@ -99,6 +99,7 @@ impl Fleet {
             capacity: capacity.map(Capacity::undivided),
             protocol: Protocol::ENTITIES,
             entities: Vec::new(),
+            build: None,
         });
         let Reply::Attached { session, .. } = self.send(attach) else {
             panic!("the worker was refused");

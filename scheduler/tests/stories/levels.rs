@@ -81,6 +81,7 @@ fn a_worker_is_warned_if_new_runs_do_not_take_its_version() {
             protocol: Protocol::FIRST,
             entities: Vec::new(),
             capacity: None,
+            build: None,
         }));
         match reply {
             Reply::Attached { warnings, .. } => warnings.join("; "),
@@ -120,6 +121,7 @@ fn undos_wait_on_the_queue_to_which_the_workers_have_moved_if_all_nodes_support_
             protocol: Protocol::FIRST,
             entities: Vec::new(),
             capacity: None,
+            build: None,
         }));
         let Reply::Attached { session, warnings } = reply else {
             panic!("{reply:?}")
@@ -409,6 +411,7 @@ fn a_version_has_the_newest_description_of_its_input_if_all_nodes_know_descripti
                 protocol: Protocol::FIRST,
                 entities: Vec::new(),
                 capacity: None,
+                build: None,
             }));
             let version = story.rows.version(&name("order"), Version(1));
             version.unwrap().unwrap().shape.to_string()

@@ -358,6 +358,7 @@ pub fn attach_with(spec: LimitSpec, process: &str) -> ClientCommand {
         protocol: Protocol::FIRST,
         entities: Vec::new(),
         capacity: None,
+        build: None,
     })
 }
 

@@ -334,6 +334,7 @@ fn an_undo_in_progress_is_listed_with_its_queue_and_its_last_error() {
         item: None,
         since: Some(story.now),
         worker: None,
+        build: None,
     };
     let (page, _) = steps::list(&story.rows, StepFilter::All, story.now, &None, 9).unwrap();
     assert_eq!(page, [expected]);

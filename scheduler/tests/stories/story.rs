@@ -221,6 +221,7 @@ impl Story {
             protocol,
             entities: Vec::new(),
             capacity: None,
+            build: None,
         }));
         let Reply::Attached { session, .. } = reply else {
             panic!("{reply:?}")
@@ -254,6 +255,7 @@ impl Story {
             protocol: Protocol::ENTITIES,
             entities: vec![account(1, Some(Millis(60_000))), account(2, None)],
             capacity: None,
+            build: None,
         }));
         let Reply::Attached { session, .. } = reply else {
             panic!("{reply:?}")
@@ -592,6 +594,7 @@ pub fn attach_again(session: SessionId) -> ClientCommand {
         protocol: Protocol::FIRST,
         entities: Vec::new(),
         capacity: None,
+        build: None,
     })
 }
 

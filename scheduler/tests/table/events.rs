@@ -1,5 +1,7 @@
 //! Everything that can happen to a run or to an attempt at a step.
 
+use holdfast_scheduler::values::{cause::Cause, cause_mark::Mark, durations::WorkflowDurations};
+
 use super::*;
 
 // A new command breaks the build until it has a name, and a test until it has an event.
@@ -19,6 +21,7 @@ named!(COMMANDS, command_name(Command),
     Command::Client(ClientCommand::RestartRun(_)) => "restart",
     Command::Client(ClientCommand::RampVersion(_)) => "ramp-version",
     Command::Client(ClientCommand::PauseWorkflow(_)) => "pause-workflow",
+    Command::Client(ClientCommand::MarkCause(_)) => "mark-cause",
     Command::Client(ClientCommand::RetireVersion(_)) => "retire-version",
     Command::Client(ClientCommand::ReturnLeases(_)) => "return",
     Command::Client(ClientCommand::Detach(_)) => "detach",
@@ -49,6 +52,7 @@ named!(COMMANDS, command_name(Command),
     Command::Leader(LeaderCommand::Repair(_)) => "repair",
     Command::Leader(LeaderCommand::RunSchedule(_)) => "run schedule",
     Command::Leader(LeaderCommand::TidyLimits(_)) => "tidy limits",
+    Command::Leader(LeaderCommand::RecordDurations(_)) => "record durations",
     Command::Leader(LeaderCommand::JumpClock(_)) => "jump clock",
 );
 
@@ -172,6 +176,7 @@ pub fn events() -> Vec<Event> {
                 protocol: Protocol::FIRST,
                 entities: Vec::new(),
                 capacity: None,
+                build: None,
             }))
         }
     };
@@ -336,6 +341,14 @@ pub fn events() -> Vec<Event> {
                 request: None,
             }))
         }),
+        event("mark cause", |_| {
+            client(ClientCommand::MarkCause(MarkCause {
+                workflow: name("order"),
+                cause: Cause::new(&name("order"), None, None, "down"),
+                mark: Some(Mark::Dismissed),
+                request: None,
+            }))
+        }),
         event("retire version", |_| {
             client(ClientCommand::RetireVersion(RetireVersion {
                 workflow: name("order"),
@@ -462,6 +475,12 @@ pub fn events() -> Vec<Event> {
         }),
         event("tidy limits", |_| {
             leader(LeaderCommand::TidyLimits(vec![erp()]))
+        }),
+        event("record durations", |_| {
+            leader(LeaderCommand::RecordDurations(RecordDurations {
+                measured: vec![(name("order"), WorkflowDurations::default())],
+                up_to: LogIndex(1),
+            }))
         }),
         event("jump clock", |s| {
             leader(LeaderCommand::JumpClock(s.story.now.after(Millis(1))))

@@ -336,7 +336,7 @@ export interface Failure {
   run: string | null;
 }
 
-export type Feature = "look_ahead" | "reread" | "shutting_down" | "watchdog" | "overdue" | "processes";
+export type Feature = "look_ahead" | "reread" | "shutting_down" | "watchdog" | "overdue" | "processes" | "builds";
 
 export interface Filter {
   attributes?: Record<string, Attribute>;
@@ -1099,6 +1099,7 @@ export interface WatchdogChannel {
 }
 
 export interface WorkerSpec {
+  build?: string | null;
   capacity?: number | null;
   frozen_after_ms?: Ms | null;
   grace_ms?: Ms | null;

@@ -29,7 +29,7 @@ export function noteStart(registry: Registry, worker: { place: string; endpoints
 }
 
 /** Closures of one function have the same source. */
-function sourcesOf(registry: Registry, queue: string): Map<string, string> {
+export function sourcesOf(registry: Registry, queue: string): Map<string, string> {
   const sources = new Map<string, string>();
   for (const { name, code } of registry.steps.values()) sources.set(`step ${name} of queue ${queue}`, String(code));
   for (const { kind, name, version, code } of registry.workflows()) {

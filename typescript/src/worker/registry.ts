@@ -28,6 +28,11 @@ export interface WorkerSettings extends WorkerCode {
   /** The name in lists of workers. By default it has the queue, the machine and the process. */
   name?: string | undefined;
   /**
+   * A name for its code, such as the hash of a commit. Errors say with which build they began. The default is the
+   * variable `HOLDFAST_BUILD`, or else a digest of the program's loaded files.
+   */
+  build?: string | undefined;
+  /**
    * How many steps it executes at the same time. It takes runs only while it has room, so a backlog stays in the cluster
    * for other workers. Without a capacity, the steps of its own runs begin at once.
    */
@@ -36,7 +41,7 @@ export interface WorkerSettings extends WorkerCode {
   slots?: number | undefined;
   /** How long running steps may take when the worker stops, 10 seconds by default. */
   grace?: Duration | undefined;
-  /** Limits by their names. The worker declares those that the cluster does not have yet. */
+  /** Limits by their names. Of the numbers that connected workers declare, the strictest apply. */
   limits?: Readonly<Record<string, Limit>> | undefined;
   /** Runs around each attempt of a step. Use it for a tracing span, a tenant context or a Sentry scope. */
   aroundAttempt?: AttemptHook | undefined;
@@ -50,6 +55,7 @@ export interface WorkerSettings extends WorkerCode {
 export class Registry {
   readonly steps = new Map<string, AnyStep>();
   readonly queue: string;
+  readonly build: string | undefined;
   readonly hook: AttemptHook | undefined;
   readonly blockedAfterMs: number;
   readonly #workflows = new Map<string, AnyWorkflow | AnyEntity>();
@@ -61,6 +67,7 @@ export class Registry {
       workflows,
       steps,
       name,
+      build,
       capacity,
       slots,
       grace,
@@ -80,6 +87,7 @@ export class Registry {
     if (this.#workflows.size + this.steps.size === 0) throw new TypeError("a worker needs workflows or steps");
     if (this.#workflows.size > 0) refuseBun();
     this.queue = queue;
+    this.build = build;
     this.hook = aroundAttempt;
     this.blockedAfterMs = ms(blockedAfter) ?? BLOCKED_AFTER_MS;
     this.#fields = {

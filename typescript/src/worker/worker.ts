@@ -11,6 +11,7 @@ import { placeOfCall, textOf } from "../places.ts";
 import { deferred, handled } from "../promises.ts";
 import { clearTimeout, monotonicMs, setTimeout } from "../real.ts";
 import type { Supervision } from "../thread/messages.ts";
+import { buildOf } from "./build.ts";
 import { Guest } from "./guest.ts";
 import { reportHeap } from "./heap.ts";
 import { noteStart } from "./older-code.ts";
@@ -109,6 +110,7 @@ class SupervisedWorker implements Worker {
   readonly stopped: Promise<void>;
   readonly #registered = deferred<void>();
   readonly #registry: Registry;
+  readonly #build: string;
   readonly #connection: Connection;
   readonly #place: string;
   readonly #supervision: Supervision;
@@ -126,6 +128,7 @@ class SupervisedWorker implements Worker {
     if (ifStuck !== "exit" && ifStuck !== "goOn")
       throw new TypeError(`ifStuck is ${textOf(ifStuck)}; use "exit" or "goOn"`);
     this.#registry = new Registry(queue, settings);
+    this.#build = buildOf(this.#registry);
     this.#connection = connectionOf(client);
     this.#place = place;
     this.#waitsForCluster = waitsForCluster;
@@ -192,6 +195,7 @@ class SupervisedWorker implements Worker {
       reportHeap(pipe);
       const spec = this.#guest.add(this.#registry);
       if (pipe.features.includes("overdue")) spec.if_stuck = this.#supervision.ifStuck === "exit" ? "exit" : "go_on";
+      if (pipe.features.includes("builds")) spec.build = this.#build;
       await pipe.call({ serve: spec });
     } finally {
       await pipe.close();

@@ -14,7 +14,6 @@ use crate::{
 
 const STUCK: [Status; 2] = [Status::Quarantined, Status::Paused];
 const HEADER: [&str; 5] = ["RUN", "WORKFLOW", "STATUS", "STARTED", "ERROR"];
-const ERROR_CHARACTERS_MAX: usize = 80;
 
 #[derive(clap::Args)]
 pub struct List {
@@ -150,21 +149,9 @@ fn cells(run: &wire::RunSummary) -> Vec<String> {
             starts => format!("starts {}", time::date(starts)),
         },
         match &run.error {
-            Some(error) => describe_error(error),
+            Some(error) => words::short_error(&error.step, &error.code, &error.message),
             None if run.queue_full => "its queue of requests is full".to_owned(),
             None => String::new(),
         },
     ]
-}
-
-/// Writes a text such as `charge: [DECLINED] the card has expired`.
-fn describe_error(error: &wire::RunError) -> String {
-    let step = (!error.step.is_empty()).then(|| format!("{}: ", error.step));
-    let code = (!error.code.is_empty()).then(|| format!("[{}] ", error.code));
-    let message = output::one_line(&error.message);
-    let mut text: String = step.into_iter().chain(code).chain([message]).collect();
-    if let Some((end, _)) = text.char_indices().nth(ERROR_CHARACTERS_MAX) {
-        text.replace_range(end.., "…");
-    }
-    text
 }

@@ -1,10 +1,11 @@
-//! `holdfast schedule list` and `holdfast schedule show`: schedules with their rules, next times and last runs.
+//! Lists and shows schedules with their rules, next times and last runs, and lists what starts next.
 
-use holdfast::{Client, wire};
-use holdfast_proto::resources::schedules::Schedule;
+use holdfast::{Client, Status, wire};
+use holdfast_proto::resources::schedules::{Schedule, UpcomingStart};
 
 use super::backfill::backfill_command;
 use crate::{
+    commands::listing::Limit,
     json,
     output::{self, Failure, Format, escaped},
     terminal::{self, Mark},
@@ -20,6 +21,7 @@ pub(crate) async fn list(client: &Client, format: Format) -> Result<(), Failure>
         "NEXT TIME",
         "WAITING",
         "STATUS",
+        "LAST RUN",
     ];
     output::print_resources::<Schedule, _>(format, &header, &schedules, cells);
     Ok(())
@@ -34,7 +36,51 @@ fn cells(schedule: &wire::ScheduleInfo) -> Vec<String> {
         next.map_or_else(|| "-".to_owned(), |time| time.local.clone()),
         schedule.waiting.to_string(),
         status(schedule),
+        last_run(schedule),
     ]
+}
+
+fn last_run(schedule: &wire::ScheduleInfo) -> String {
+    match &schedule.last_run {
+        Some(run) if run.retrying => terminal::marked(Mark::NeedsAttention, "retrying"),
+        Some(run) => terminal::status(Status::of(run.status())),
+        None => "-".to_owned(),
+    }
+}
+
+pub(crate) async fn upcoming(
+    client: &Client,
+    limit: &Limit,
+    format: Format,
+) -> Result<(), Failure> {
+    let (mut starts, mut page_token) = (Vec::new(), String::new());
+    loop {
+        let page_size = limit.page_size();
+        let request = wire::ListUpcomingRequest {
+            page_size,
+            page_token,
+        };
+        let page = client.list_upcoming(request).await?;
+        starts.extend(page.starts);
+        page_token = page.next_page_token;
+        if page_token.is_empty() || limit.is_exceeded_by(starts.len()) {
+            break;
+        }
+    }
+    let has_more = limit.truncate(&mut starts);
+    let header = ["RUN", "WORKFLOW", "STARTS", "REPEATS"];
+    output::print_resources::<UpcomingStart, _>(format, &header, &starts, |start| {
+        vec![
+            start.run_id.clone(),
+            start.workflow.clone(),
+            time::date(start.at_unix_ms),
+            start.schedule.as_ref().map_or("-".to_owned(), times),
+        ]
+    });
+    if has_more {
+        limit.report_more();
+    }
+    Ok(())
 }
 
 /// `0 9 * * MON-FRI in Europe/Berlin`, `every 15m`, or `every 14d from 2027-01-08T09:00:00 in Europe/Berlin`.
@@ -95,7 +141,10 @@ fn lines(schedule: &wire::ScheduleInfo) -> Vec<String> {
     let next = schedule.next.iter();
     lines.extend(next.map(|time| format!("next  {}", time.local)));
     for past in &schedule.recent {
-        let outcome = outcome(past);
+        let outcome = match past.run_status() {
+            wire::RunStatus::Unspecified => outcome(past).to_owned(),
+            status => words::status(Status::of(status)),
+        };
         lines.push(format!("run  {}  {outcome}", past.run_id));
         lines.extend(also_missed(&schedule.name, past));
     }

@@ -137,6 +137,7 @@ impl Choices {
                         choices.entity_spec(),
                     )
                 }),
+                build: self.maybe(Self::name),
             }),
             ClientCommand::Advance(_) => ClientCommand::Advance(self.advance()),
             ClientCommand::Report(_) => ClientCommand::Report(Report {
@@ -230,6 +231,7 @@ impl Choices {
                 is_paused: self.flag(),
                 request: self.maybe(Self::request),
             }),
+            ClientCommand::MarkCause(_) => ClientCommand::MarkCause(self.mark_cause()),
             ClientCommand::RetireVersion(_) => ClientCommand::RetireVersion(RetireVersion {
                 workflow: self.name(),
                 version: Version(self.n32()),
@@ -340,6 +342,9 @@ impl Choices {
             LeaderCommand::Repair(_) => LeaderCommand::Repair(self.run_id()),
             LeaderCommand::RunSchedule(_) => LeaderCommand::RunSchedule(self.run_schedule()),
             LeaderCommand::TidyLimits(_) => LeaderCommand::TidyLimits(self.list(Self::limit_name)),
+            LeaderCommand::RecordDurations(_) => {
+                LeaderCommand::RecordDurations(self.record_durations())
+            }
             LeaderCommand::JumpClock(_) => LeaderCommand::JumpClock(self.time()),
         }
     }

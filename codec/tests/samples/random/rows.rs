@@ -8,6 +8,7 @@ use holdfast_scheduler::{
     levels,
     reply::{AdvanceOutcome, Advanced, End, ItemOutcomes, JournalRow, Outcome, Status, StepGrant},
     rows::{Key, NewestFirst, RetentionClass, Row, StatusClass},
+    values::durations::Span,
     values::{
         api_keys::ApiKeys,
         attribute::Attributes,
@@ -151,6 +152,11 @@ impl Choices {
             Key::Delayed(..) => Key::Delayed(self.run_id(), self.outgoing_key()),
             Key::UnindexedFrom => Key::UnindexedFrom,
             Key::Leftover(..) => self.leftover_key(),
+            Key::Build(..) => Key::Build(self.time(), self.name(), self.name()),
+            Key::Rollouts(_) => Key::Rollouts(self.name()),
+            Key::CauseMarks(_) => Key::CauseMarks(self.name()),
+            Key::Durations(..) => Key::Durations(self.name(), self.one_of(&Span::ALL), self.n32()),
+            Key::DurationsUpTo => Key::DurationsUpTo,
             Key::PartitionCount => Key::PartitionCount,
             Key::Streams(_) => Key::Streams(self.run_id()),
             Key::Batch(..) => Key::Batch(
@@ -226,6 +232,7 @@ impl Choices {
                 code: self.text(),
                 message: self.text(),
                 traceback: self.text(),
+                build: self.maybe(Self::name),
             })),
             Key::Input(..)
             | Key::View(..)
@@ -280,6 +287,7 @@ impl Choices {
                 leaving: self.flag(),
                 limits: self.list(|choices| (choices.limit_name(), choices.limit_spec())),
                 protocol: Protocol(self.n32()),
+                build: self.maybe(Self::name),
             })),
             Key::Limit(_) => Row::Limit(Limit {
                 spec: self.maybe(Self::limit_spec),
@@ -366,6 +374,11 @@ impl Choices {
             Key::LossCounts(_) => Row::LossCounts(Arc::new(self.loss_counts())),
             Key::UnindexedFrom => Row::UnindexedFrom(self.outgoing_key()),
             Key::Leftover(..) => Row::Leftover(Arc::new(self.leftover())),
+            Key::Build(..) => Row::Build(Arc::new(self.build())),
+            Key::Rollouts(_) => Row::Rollouts(self.list(Self::rollout)),
+            Key::CauseMarks(_) => Row::CauseMarks(self.list(Self::cause_mark)),
+            Key::Durations(..) => Row::Durations(Arc::new(self.workflow_durations())),
+            Key::DurationsUpTo => Row::DurationsUpTo(LogIndex(self.n64())),
             Key::ClusterCallCount(..) | Key::KeyRound(..) | Key::PartitionCount => {
                 Row::Count(self.n32())
             }
@@ -492,6 +505,7 @@ impl Choices {
             step_failures: StepFailures::from_stored(StepFailuresFields {
                 steps: self.list(Self::failed_step),
                 rows: self.n32(),
+                function: self.maybe(Self::failed_build),
             }),
             recent: Recent::from_stored(RecentFields {
                 changes: self.list(Self::request),
@@ -815,6 +829,7 @@ impl Choices {
             merged_starts: self.n64(),
             kept_longer: self.span(),
             key_owner: self.maybe(Self::run_id),
+            failed_function: self.maybe(Self::failed_build),
         }
     }
 

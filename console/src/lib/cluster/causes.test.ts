@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { ErrorReport, RunSummary, Status } from '../../api/types';
-import { type Cause, currentCauses, HealingWatch } from './causes';
+import { beganWithBuild, type Cause, currentCauses, HealingWatch } from './causes';
 
 const MINUTE = 60_000;
 const at = (ms: number) => new Date(ms).toISOString();
@@ -95,14 +95,19 @@ test('a cause that was last seen long ago is not reported as just healed', async
   expect(await see(60 * MINUTE, [], all('completed'))).toEqual([]);
 });
 
-test('retried causes come first, and old or restarted failures are left out', () => {
+test('retried causes come first, old ones stay, and marked or restarted ones are left out', () => {
   const errors = [
-    { cause: 'recent', open: 0, retrying: 0, last: at(50 * MINUTE) },
-    { cause: 'old', open: 0, retrying: 0, last: at(0) },
+    { cause: 'old', open: 0, retrying: 0, last: at(0), mark: 'none' },
+    { cause: 'declined', open: 0, retrying: 0, last: at(0), mark: 'expected' },
     { cause: null, open: 0, retrying: 0, last: at(59 * MINUTE) },
     { cause: 'paused', open: 2, retrying: 0, last: at(0) },
     REFUSED,
   ];
-  const causes = currentCauses({ errors } as ErrorReport, 60 * MINUTE);
-  expect(causes.map(({ cause }) => cause)).toEqual(['refused', 'paused', 'recent']);
+  const causes = currentCauses({ errors } as ErrorReport);
+  expect(causes.map(({ cause }) => cause)).toEqual(['refused', 'paused', 'old']);
+});
+
+test('a build is not blamed for an error that begins long after it has arrived', () => {
+  expect(beganWithBuild({ build_arrived: at(0), first: at(2 * MINUTE) })).toBe(true);
+  expect(beganWithBuild({ build_arrived: at(0), first: at(120 * MINUTE) })).toBe(false);
 });

@@ -6,23 +6,31 @@ import { queryOf } from '../lists/filters';
 /** A cause that runs have now. */
 export type Cause = ErrorReport['errors'][number] & { cause: string };
 
-/** Failed runs keep their error, but are news only for so long. */
-export const RECENT_MINUTES = 15;
+/** An error that begins so soon after a build has arrived is said to have come with it. */
+const WITH_BUILD_MS = 15 * 60_000;
 const HEALED_FOR_MS = 60_000;
 /** A cause that was last seen longer ago may have healed at any time since. */
 const REMEMBERED_FOR_MS = 10 * 60_000;
 /** So many runs of a cause are followed. They are looked for among four times as many. */
 const FOLLOWED_MAX = 500;
 
-/** Causes that are retried come first, then those with stuck runs or dead letters. Otherwise the order stays: most runs first. */
-export function currentCauses({ errors }: ErrorReport, nowMs: number): Cause[] {
-  const isRecent = (last: string) => nowMs - Date.parse(last) < RECENT_MINUTES * 60_000;
+/** Nodes before release 0.6.0 have no marks. */
+export function isMarked({ mark = 'none' }: Partial<Pick<Cause, 'mark'>>): boolean {
+  return mark !== 'none';
+}
+
+export function beganWithBuild({ first, build_arrived }: Pick<Cause, 'first' | 'build_arrived'>): boolean {
+  return !!build_arrived && Date.parse(first) - Date.parse(build_arrived) < WITH_BUILD_MS;
+}
+
+/**
+ * The causes that are left to repair. Those that are retried come first, then those with stuck runs or dead letters. Otherwise the order
+ * stays: most runs first.
+ */
+export function currentCauses({ errors }: ErrorReport): Cause[] {
   const urgency = ({ retrying, open, dead_letters }: Cause) => (retrying ? 2 : open || dead_letters ? 1 : 0);
   return errors
-    .filter(
-      (error): error is Cause =>
-        !!error.cause && (error.open > 0 || error.dead_letters > 0 || isRecent(error.last)),
-    )
+    .filter((error): error is Cause => !!error.cause && !isMarked(error))
     .sort((a, b) => urgency(b) - urgency(a));
 }
 

@@ -63,9 +63,9 @@ test('a version is removed with its workflow', () => {
 });
 
 test('a search with an equals sign finds runs by attribute, and its type counts', () => {
-  expect(parseSearch(' order-17 ')).toEqual(['text', 'order-17']);
+  expect(parseSearch(' order-17 ')).toEqual(['search', 'order-17']);
   expect(parseSearch('customer=ada')).toEqual(['attribute', 'customer=ada']);
-  expect(parseSearch('customer=')).toEqual(['text', 'customer=']);
+  expect(parseSearch('customer=')).toEqual(['search', 'customer=']);
   expect(attributeFilter('customer', 'ada')).toBe('customer=ada');
   expect(attributeFilter('sku', '4711')).toBe('sku="4711"');
   expect(attributeFilter('cents', 4711)).toBe('cents=4711');

@@ -28,6 +28,8 @@ export interface Filters {
   ended_before?: string;
   /** A part of the ID or of the error message. */
   text?: string;
+  /** The same, or a part of the tenant or of the value of an attribute. */
+  search?: string;
 }
 
 export type FilterName = keyof Filters;
@@ -51,6 +53,7 @@ const NAMES: FilterName[] = [
   'ended_after',
   'ended_before',
   'text',
+  'search',
 ];
 
 /** Reads the query of an address. Released addresses have `find` for `text`. */
@@ -115,6 +118,7 @@ export function labelOf([name, value]: Filter): string {
   if (name === 'activity') return `status ${value}`;
   if (name === 'diverged') return 'code does not fit';
   if (name === 'text') return `ID or error with “${value}”`;
+  if (name === 'search') return `ID, error or attribute with “${value}”`;
   if (name === 'status') return `status ${value.replace('_', ' ')}`;
   if (name.endsWith('_after') && value.endsWith(' ago'))
     return `${name.replace('_after', '')} in the last ${value.slice(0, -4)}`;
@@ -143,5 +147,5 @@ function isJson(text: string): boolean {
 /** The filter for a search text: an attribute such as `customer=ada`, or else a text. */
 export function parseSearch(text: string): Filter {
   const trimmed = text.trim();
-  return [/^[^=]+=./.test(trimmed) ? 'attribute' : 'text', trimmed];
+  return [/^[^=]+=./.test(trimmed) ? 'attribute' : 'search', trimmed];
 }

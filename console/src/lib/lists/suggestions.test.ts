@@ -14,13 +14,13 @@ const labels = (text: string, active: Filters = {}) =>
   suggestionsFor(text, KNOWN, active).map(({ label }) => label);
 
 test('a known value comes first, and otherwise the text as it is', () => {
-  expect(labels('failed')).toEqual(['status failed', 'ID or error with “failed”']);
+  expect(labels('failed')).toEqual(['status failed', 'ID, error or attribute with “failed”']);
   expect(labels('order')).toEqual([
     'workflow order',
-    'ID or error with “order”',
+    'ID, error or attribute with “order”',
     'workflow order, version 2',
   ]);
-  expect(labels('decl')).toEqual(['ID or error with “decl”', 'code DECLINED']);
+  expect(labels('decl')).toEqual(['ID, error or attribute with “decl”', 'code DECLINED']);
   expect(labels('sku=47')).toEqual(['sku=47']);
 });
 

@@ -64,3 +64,9 @@ test('no two ticks have the same label, however long the wait before them was', 
     }
   }
 });
+
+test('a slow step is never cut, so it is wider than a quick one', () => {
+  const axis = timeAxis([0, 22, 1_522, 1_522 + DAY], [{ from: 22, to: 1_522 }]);
+  expect(axis.map((section) => section.isCut)).toEqual([false, true]);
+  expect(positionOf(axis, 1_522)).toBeGreaterThan(60 * positionOf(axis, 22));
+});

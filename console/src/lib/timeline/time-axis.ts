@@ -1,8 +1,8 @@
 /**
  * The time axis of a run. Steps take milliseconds and waits take days, and one picture has to show both.
  *
- * The axis is linear, except for long gaps in which nothing happened and which would leave no room for the rest. Those are cut: they
- * have a fixed width, with their duration written on them.
+ * The axis is linear, except for long waits which would leave no room for the rest. Those are cut: they have a fixed width, with their
+ * duration written on them. A time in which a step runs is never cut, so a slow step is always wider than a quick one.
  */
 import { formatDuration } from '../format/time';
 
@@ -20,12 +20,12 @@ const CUT_FACTOR = 1.5;
 const CUT_WIDTH = 0.12;
 const CUTS_MAX = 4;
 
-/** The sections between the moments at which something happened. */
-export function timeAxis(moments: number[]): AxisSection[] {
+/** The sections between the moments at which something happened. `work` has the times in which steps ran. */
+export function timeAxis(moments: number[], work: Gap[] = []): AxisSection[] {
   const sorted = [...new Set(moments)].sort((a, b) => a - b);
   const gaps = sorted.slice(1).map((to, index) => ({ from: sorted[index] as number, to }));
   if (!gaps.length) return [];
-  const cut = cutGaps(gaps);
+  const cut = cutGaps(gaps, work);
   const linearMs = totalMs(gaps.filter((gap) => !cut.has(gap)));
   const linearWidth = 1 - cut.size * CUT_WIDTH;
   const sections: AxisSection[] = [];
@@ -51,12 +51,13 @@ function totalMs(gaps: Gap[]): number {
   return gaps.reduce((total, gap) => total + gap.to - gap.from, 0);
 }
 
-function cutGaps(gaps: Gap[]): Set<Gap> {
+function cutGaps(gaps: Gap[], work: Gap[]): Set<Gap> {
   const cut = new Set<Gap>();
   let remainingMs = totalMs(gaps);
   for (const gap of [...gaps].sort((a, b) => totalMs([b]) - totalMs([a]))) {
     const othersMs = remainingMs - totalMs([gap]);
     if (othersMs <= 0 || totalMs([gap]) < CUT_FACTOR * othersMs || cut.size === CUTS_MAX) break;
+    if (work.some(({ from, to }) => from < gap.to && gap.from < to)) continue;
     cut.add(gap);
     remainingMs = othersMs;
   }

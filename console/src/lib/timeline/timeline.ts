@@ -25,6 +25,8 @@ import { requestStyle } from '../run/requests';
 import { scheduleOf } from '../schedules/schedules';
 import { undoneEntries } from './undone';
 
+/** The chart has the last ones. */
+export const LANES_MAX = 40;
 /** The state of a period whose attempts are not remembered. */
 export const FORGOTTEN = 'forgotten';
 /** The state after the last attempt. */
@@ -64,6 +66,8 @@ export interface Lane {
   error: string | null;
   /** Only a map has items. */
   items: Items | null;
+  /** Those that have failed for good, as far as the journal has them. */
+  failedItems: FailedItem[];
   /** Whether the step has saved a value for its next attempt. */
   hasSavedValue: boolean;
   /** Whether this is a child run that continues by itself. Its lane shows only the start. */
@@ -88,6 +92,11 @@ export interface Items {
   failed: number;
 }
 
+export interface FailedItem {
+  entry: number;
+  error: string;
+}
+
 export interface Marker {
   at: number;
   kind: 'leader' | 'note' | 'cancel';
@@ -98,6 +107,11 @@ export interface Marker {
 export function hasFailed(period: Period, { periods }: Lane): boolean {
   const next = periods[periods.indexOf(period) + 1];
   return period.state === 'leased' && !!next && next.state !== 'polling';
+}
+
+/** Whether a step may have run in this period. A handler and a child run may only have waited. */
+export function isWork({ state }: Period): boolean {
+  return state === 'leased' || state === 'map' || state === FORGOTTEN;
 }
 
 export function periodLabel(state: string): string {
@@ -227,11 +241,14 @@ function attemptsByEntry(events: ClusterEvent[]): Map<number, ClusterEvent[]> {
 }
 
 function addItems(lanes: Map<number, Lane>, ended: JournalRow['items']) {
-  const items = ended && lanes.get(ended.entry)?.items;
-  if (!items) return;
+  const lane = ended && lanes.get(ended.entry);
+  if (!ended || !lane?.items) return;
   const { done, failed } = endedItems(ended);
-  items.done += done;
-  items.failed += failed;
+  lane.items.done += done;
+  lane.items.failed += failed;
+  for (const outcome of ended.outcomes)
+    if (outcome.kind === 'failed')
+      lane.failedItems.push({ entry: outcome.entry, error: failureText(outcome) });
 }
 
 /** A lane with one period, which most kinds of lanes keep. */
@@ -244,6 +261,7 @@ function newLane(lane: Pick<Lane, 'entry' | 'name' | 'kind' | 'from'> & Partial<
     attempts: 0,
     error: null,
     items: null,
+    failedItems: [],
     hasSavedValue: false,
     isDetached: false,
     isRefused: false,

@@ -48,7 +48,8 @@ milestones! {
     StorePart "command store part", Return "command return",
     ReturnRest "command return with all other leases",
     Detach "command detach", Deploy "command deploy", RampVersion "command ramp version",
-    PauseWorkflow "command pause workflow",
+    PauseWorkflow "command pause workflow", MarkCause "command mark cause",
+    RecordDurations "command record durations",
     RetireVersion "command retire version", MoveRun "command move run",
     RestartRun "command restart run", SetLimit "command set limit",
     Noop "command noop", AnswerWait "command resolve", Settle "command settle",
@@ -465,6 +466,7 @@ fn kind_of_client_command(command: &ClientCommand) -> Milestone {
         ClientCommand::Detach(_) => Milestone::Detach,
         ClientCommand::Deploy(_) => Milestone::Deploy,
         ClientCommand::PauseWorkflow(_) => Milestone::PauseWorkflow,
+        ClientCommand::MarkCause(_) => Milestone::MarkCause,
         ClientCommand::RampVersion(_) => Milestone::RampVersion,
         ClientCommand::RetireVersion(_) => Milestone::RetireVersion,
         ClientCommand::MoveRun(_) => Milestone::MoveRun,
@@ -497,6 +499,7 @@ fn kind_of_leader_command(command: &LeaderCommand) -> Milestone {
         LeaderCommand::Repair(_) => Milestone::Repair,
         LeaderCommand::RunSchedule(_) => Milestone::RunSchedule,
         LeaderCommand::TidyLimits(_) => Milestone::TidyLimits,
+        LeaderCommand::RecordDurations(_) => Milestone::RecordDurations,
         LeaderCommand::JumpClock(_) => Milestone::JumpClock,
     }
 }

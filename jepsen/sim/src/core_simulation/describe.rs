@@ -282,6 +282,7 @@ fn describe_client_command(command: &ClientCommand) -> String {
             format!("pause {}", pause.workflow)
         }
         ClientCommand::PauseWorkflow(pause) => format!("resume {}", pause.workflow),
+        ClientCommand::MarkCause(mark) => format!("mark cause {} as {:?}", mark.cause, mark.mark),
         ClientCommand::RampVersion(ramp) => describe_ramp(ramp),
         ClientCommand::RetireVersion(retire) => describe_retire(retire),
         ClientCommand::MoveRun(moved) => describe_move(moved),
@@ -446,6 +447,9 @@ fn describe_leader_command(command: &LeaderCommand) -> String {
             None => format!("run schedule {}", run.schedule),
         },
         LeaderCommand::JumpClock(to) => format!("jump to the time {to}"),
+        LeaderCommand::RecordDurations(record) => {
+            format!("record durations up to {}", record.up_to)
+        }
         LeaderCommand::TidyLimits(limits) => {
             let limits: Vec<&str> = limits.iter().map(LimitName::as_str).collect();
             format!("tidy limits {limits:?}")

@@ -6,6 +6,7 @@
 mod capacities;
 mod client_commands;
 mod entities;
+mod history;
 mod invalid_commands;
 mod limits;
 mod maps;
@@ -434,6 +435,9 @@ impl Generator {
             Action::AdmitWaiters if is_allowed => Some(Command::Leader(self.admit())),
             Action::GrantLease | Action::Fire | Action::AdmitWaiters => None,
             Action::CollectExpiredRuns => Some(Command::Leader(self.collect())),
+            Action::Repair if self.swarm.looks_back() && self.now.0.is_multiple_of(2) => {
+                Some(self.look_back())
+            }
             Action::Repair if self.swarm.has_limit_families() => {
                 Some(Command::Leader(self.tidy_limits()))
             }
@@ -680,5 +684,6 @@ pub(super) fn attach(process: &str, session: Option<SessionId>) -> Attach {
             Protocol::FIRST
         },
         entities: Vec::new(),
+        build: is_new.then(|| name("4f2a1c")),
     }
 }

@@ -325,6 +325,7 @@ fn may_panic(command: &Command) -> bool {
             | ClientCommand::Deploy(_)
             | ClientCommand::RampVersion(_)
             | ClientCommand::PauseWorkflow(_)
+            | ClientCommand::MarkCause(_)
             | ClientCommand::RetireVersion(_)
             | ClientCommand::SetLimit(_)
             | ClientCommand::SetSetting(_)
@@ -340,6 +341,7 @@ fn may_panic(command: &Command) -> bool {
             | LeaderCommand::CollectExpiredRuns(_)
             | LeaderCommand::RunSchedule(_)
             | LeaderCommand::TidyLimits(_)
+            | LeaderCommand::RecordDurations(_)
             | LeaderCommand::JumpClock(_),
         ) => false,
         Command::Leader(_) => true,

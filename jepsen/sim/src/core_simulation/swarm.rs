@@ -222,6 +222,11 @@ impl Swarm {
         self.entries % 13 == 6
     }
 
+    /// Whether durations are recorded, and causes marked. As with schedules, the dice do not decide this.
+    pub fn looks_back(&self) -> bool {
+        self.entries % 13 == 9
+    }
+
     /// Whether the history has a second part, with requests and streams. As with schedules, the dice do not decide this.
     pub fn has_requests_and_streams(&self) -> bool {
         self.entries % 5 == 1

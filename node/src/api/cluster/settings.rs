@@ -40,7 +40,7 @@ use crate::{
             self, CLOCK_JUMP, EffectiveRetention, LEVEL_HOLD, LOG_FILTER, Notice, SNAPSHOT_RATE,
             SPREAD_AFTER, SPREAD_AFTER_DEFAULT,
         },
-        kept, sites,
+        kept, logs_link, sites,
         workflow_retention::{self, WorkflowRetention},
     },
 };
@@ -60,6 +60,7 @@ fn is_duration(name: &str) -> bool {
         LEVEL_HOLD,
         CLOCK_JUMP,
         sites::PREFERRED,
+        logs_link::SETTING,
     ]
     .contains(&name)
         && !trouble::is_setting(name)
@@ -80,6 +81,7 @@ fn normalized(name: &str, value: &str) -> Option<String> {
         }
         LEVEL_HOLD => Some(cluster::is_level_held(value).to_string()),
         sites::PREFERRED => sites::parse(value).ok().map(Option::unwrap_or_default),
+        logs_link::SETTING => Some(value.trim().to_owned()),
         _ if is_duration(name) => forms::duration_or_seconds(value).ok().map(format_duration),
         _ => None,
     }
@@ -144,9 +146,7 @@ fn backup_settings(stored: [Option<String>; 3]) -> impl Iterator<Item = v1::Clus
     })
 }
 
-fn clock_and_leader_settings<R: ReadRows + ?Sized>(
-    rows: &R,
-) -> Result<[v1::ClusterSetting; 3], Fault> {
+fn plain_settings<R: ReadRows + ?Sized>(rows: &R) -> Result<[v1::ClusterSetting; 4], Fault> {
     let read = |name, default| {
         cluster::stored_value(rows, name).map(|stored| setting_of_cluster(name, default, stored))
     };
@@ -154,6 +154,7 @@ fn clock_and_leader_settings<R: ReadRows + ?Sized>(
         read(CLOCK_JUMP, "none")?,
         read(SPREAD_AFTER, SPREAD_AFTER_DEFAULT)?,
         read(sites::PREFERRED, "none")?,
+        read(logs_link::SETTING, "none")?,
     ])
 }
 
@@ -305,7 +306,7 @@ impl ClusterApi {
                     (LOG_FILTER, cluster::stored_value(rows, LOG_FILTER)?),
                 ],
                 backups::stored(rows)?,
-                clock_and_leader_settings(rows)?,
+                plain_settings(rows)?,
                 workflow_retention::stored(rows)?,
                 trouble::settings(rows)?,
             ))

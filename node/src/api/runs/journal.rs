@@ -16,7 +16,13 @@ use holdfast_scheduler::{
 };
 
 use super::RunsApi;
-use crate::api::{access::Caller, memory::Memory, requested_freshness, run_id, status};
+use crate::{
+    api::{access::Caller, memory::Memory, requested_freshness, run_id, status},
+    settings::{
+        cluster,
+        logs_link::{self, LoggedAttempt},
+    },
+};
 
 /// With payloads, the rows of one reply have to fit into a message of 4 MiB. A single row may have large payloads.
 const BYTES_MAX: usize = 2 * 1024 * 1024;
@@ -64,13 +70,29 @@ impl RunsApi {
             &partition,
             (&id, request.generation),
             freshness,
-            move |rows, run| history::attempts(rows, run, entry),
+            move |rows, run| attempts_with_links(rows, run, entry),
         );
         let (mut attempts, position) = read.await?;
         Caller::current().hide_quotes(&mut attempts);
         let position = Some(position);
         Ok(Response::new(v1::ListAttemptsReply { position, attempts }))
     }
+}
+
+fn attempts_with_links<R: ReadRows + ?Sized>(
+    rows: &R,
+    run: &AnyRun,
+    entry: Option<u32>,
+) -> Result<Vec<v1::FailedAttempt>, Fault> {
+    let mut attempts = history::attempts(rows, run, entry)?;
+    if let Some(template) = cluster::stored_value(rows, logs_link::SETTING)? {
+        for attempt in &mut attempts {
+            let logged = LoggedAttempt::new(run.id().as_str(), run.workflow().as_str(), attempt);
+            // A newer node may have accepted a placeholder that this one does not know.
+            attempt.logs_link = logged.link(&template).unwrap_or_default();
+        }
+    }
+    Ok(attempts)
 }
 
 fn freshness_of<M>(request: &Request<M>, stale: bool) -> Freshness {

@@ -1,4 +1,4 @@
-//! Lists and counts the runs that match a filter, and groups their errors.
+//! Lists and counts the runs that match a filter.
 
 use std::cmp::Reverse;
 
@@ -7,22 +7,13 @@ use tonic::{Request, Response, Status};
 use holdfast_codec::wire::lists;
 use holdfast_proto::v1;
 use holdfast_raft::Freshness;
-use holdfast_scheduler::{
-    error_report::ErrorReport,
-    views::{self, Counter, Counts, Filter},
-};
+use holdfast_scheduler::views::{self, Counter, Counts, Filter};
 
-use super::{
-    RunsApi,
-    filters::{filter, filters},
-};
+use super::{RunsApi, filters::filters};
 use crate::{
     api::{
-        Hop,
-        access::Caller,
-        describe, freshness,
+        Hop, describe, freshness,
         pages::{self, MergedPage},
-        requested_freshness,
     },
     partitions::Partition,
 };
@@ -106,35 +97,5 @@ impl RunsApi {
             (counter, _) = read.await?;
         }
         Ok((counter.into_counts(), position))
-    }
-
-    pub(super) async fn list_errors(
-        &self,
-        request: Request<v1::ListErrorsRequest>,
-    ) -> Result<Response<v1::ListErrorsReply>, Status> {
-        let freshness = requested_freshness(&request);
-        let filter = filter(&v1::ListRequest {
-            workflow: request.into_inner().workflow,
-            ..v1::ListRequest::default()
-        })?;
-        let (mut all, mut positions) = (ErrorReport::default(), Vec::new());
-        for partition in self.0.partitions_for(Hop::First)? {
-            let filter = filter.clone();
-            let read = self.0.scan(&partition, freshness, move |rows| {
-                ErrorReport::read(rows, &filter)
-            });
-            let (found, position) = read.await?;
-            all.merge(found);
-            positions.push(position);
-        }
-        let mut errors: Vec<_> = all.groups.into_iter().map(lists::error_group).collect();
-        errors.sort_by_key(|error| Reverse(error.count));
-        Caller::current().hide_quotes(&mut errors); // those of earlier failures
-        Ok(Response::new(v1::ListErrorsReply {
-            positions,
-            errors,
-            looked_at: all.checked_runs,
-            complete: !all.has_more,
-        }))
     }
 }

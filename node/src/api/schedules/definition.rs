@@ -21,7 +21,7 @@ use holdfast_scheduler::{
     values::schedule::Schedule,
 };
 
-use super::{SchedulesApi, details, invalid, key, name, times, verify_access};
+use super::{SchedulesApi, details, invalid, key, name, summary, times, verify_access};
 use crate::{
     api::{Call, access::Caller, status},
     partitions::Partition,
@@ -180,8 +180,8 @@ impl SchedulesApi {
             change: plan.change,
             request: key(request_id)?,
         };
-        self.change(partition, change, details(&plan.schedule, None), call)
-            .await
+        let changed = details(&plan.schedule, summary(&plan.schedule, None));
+        self.change(partition, change, changed, call).await
     }
 
     async fn read_schedule(

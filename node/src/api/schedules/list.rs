@@ -5,7 +5,7 @@ use tonic::{Request, Response, Status};
 use holdfast_proto::v1;
 use holdfast_scheduler::{rows::Fault, schedules, time::Timestamp};
 
-use super::{SchedulesApi, summary};
+use super::{SchedulesApi, with_last_run};
 use crate::{
     api::{Hop, access::Caller, requested_freshness},
     machine::SnapshotRows,
@@ -66,7 +66,7 @@ fn find(
         {
             let overdue = Overdue::find(rows, &schedule, now)?;
             if overdue.is_some() || !request.overdue {
-                found.push(summary(&schedule, overdue));
+                found.push(with_last_run(rows, &schedule, overdue)?);
             }
         }
         Ok(found.len() < count_max)

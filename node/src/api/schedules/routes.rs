@@ -11,7 +11,7 @@ use holdfast_proto::{
     codes, forms,
     resources::{
         attributes::Attributes,
-        schedules::{Overlap, RequestedRuns, Schedule},
+        schedules::{Overlap, RequestedRuns, Schedule, UpcomingStart},
     },
     v1,
 };
@@ -34,6 +34,7 @@ pub fn routes() -> OpenApiRouter<Arc<Http>> {
     OpenApiRouter::new()
         .routes(routes!(list, create))
         .routes(routes!(get, remove))
+        .routes(routes!(upcoming))
         .routes(routes!(update))
         .routes(routes!(pause))
         .routes(routes!(resume))
@@ -95,6 +96,47 @@ async fn list(
         next_page_token: format::optional_text(reply.next_page_token),
     };
     Ok(JsonResponse::new(reply.position, body))
+}
+
+/// What starts next, the earliest first.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct Upcoming {
+    /// A page may be short or empty although others follow.
+    starts: Vec<UpcomingStart>,
+    /// Send it in the next request. `null` on the last page.
+    next_page_token: Option<String>,
+}
+
+#[derive(Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct UpcomingParams {
+    /// Maximum number of starts, 50 by default and at most 500.
+    page_size: Option<u32>,
+    /// `next_page_token` of the previous response.
+    page_token: Option<String>,
+    /// Return the data of this node, even if it may be out of date.
+    #[serde(default)]
+    stale: bool,
+}
+
+/// List what starts next: each schedule with its next time, and the runs that were started for later.
+#[utoipa::path(get, operation_id = "list_upcoming", path = "/upcoming", tag = "schedules", params(UpcomingParams), responses((status = 200, body = Upcoming)))]
+async fn upcoming(
+    State(http): State<Arc<Http>>,
+    Params(params): Params<UpcomingParams>,
+) -> ApiResult<Upcoming> {
+    let message = v1::ListUpcomingRequest {
+        page_size: params.page_size.unwrap_or_default(),
+        page_token: params.page_token.unwrap_or_default(),
+    };
+    let request = http.read_request(message, params.stale, None).await?;
+    let reply = http.schedules.list_upcoming(request).await?.into_inner();
+    let body = Upcoming {
+        starts: reply.starts.into_iter().map(UpcomingStart::from).collect(),
+        next_page_token: format::optional_text(reply.next_page_token),
+    };
+    Ok(JsonResponse::new(reply.positions, body))
 }
 
 /// Show a schedule with its next ten times.

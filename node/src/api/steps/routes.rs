@@ -50,6 +50,9 @@ pub struct RegisterRequest {
     /// Partition to serve. The first one by default.
     #[serde(default, deserialize_with = "format::deserialize_or_default")]
     partition: u32,
+    /// Name of the worker's code, such as the hash of a commit.
+    #[serde(default, deserialize_with = "format::deserialize_or_default")]
+    build: String,
 }
 
 /// A registered worker.
@@ -81,6 +84,7 @@ async fn register(
         slots: request.slots,
         name: request.name,
         partition: request.partition,
+        build: request.build,
     };
     let reply = http.steps.register(tonic::Request::new(message)).await?;
     let reply = reply.into_inner();

@@ -1,13 +1,15 @@
-//! The routes for workflows and their versions, for counters of open runs, and for recent errors.
+//! The routes for workflows and their versions, and for counters of open runs.
 
 mod deploys;
+mod errors;
+mod history;
 mod pauses;
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
+use utoipa::ToSchema;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
 use holdfast_proto::{
@@ -24,17 +26,18 @@ use crate::api::{
         format,
         response::{ApiResult, JsonResponse, Problem},
     },
-    runs::routes::counts::{Count, number},
+    runs::routes::counts::Count,
 };
 
 pub fn routes() -> OpenApiRouter<Arc<Http>> {
     OpenApiRouter::new()
         .merge(deploys::routes())
+        .merge(errors::routes())
+        .merge(history::routes())
         .merge(pauses::routes())
         .routes(routes!(list))
         .routes(routes!(get, set_current))
         .routes(routes!(overview))
-        .routes(routes!(errors))
 }
 
 /// Workflows that a worker has registered.
@@ -301,112 +304,4 @@ fn add_version(sum: &mut v1::VersionInfo, part: v1::VersionInfo) {
     for (status, count) in part.by_state {
         *sum.by_state.entry(status).or_default() += count;
     }
-}
-
-/// The filter of recent errors.
-#[derive(Debug, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-struct ErrorsParams {
-    /// Only errors of this workflow. Defaults to all workflows.
-    workflow: Option<String>,
-    /// Return the data of this node, even if it may be out of date.
-    #[serde(default)]
-    stale: bool,
-    /// Return data at least as recent as this position, which is the `x-holdfast-position` header of an earlier response.
-    at_least: Option<String>,
-}
-
-/// Errors of recent runs.
-#[derive(Debug, Serialize, ToSchema)]
-pub struct Errors {
-    /// Most frequent first.
-    errors: Vec<ErrorKind>,
-    /// Number of runs that were examined.
-    looked_at: u32,
-    /// Whether all runs were examined.
-    complete: bool,
-}
-
-/// Errors with the same cause: the same workflow, step and code, or without a code the same message apart from numbers and quoted parts.
-#[derive(Debug, Serialize, ToSchema)]
-pub struct ErrorKind {
-    workflow: String,
-    /// `null` if the workflow function itself failed.
-    step: Option<String>,
-    /// `null` if the error has no code, as in a step that is retried. `GAVE_UP` and `PANICKED` do not separate errors from those without one.
-    code: Option<String>,
-    /// Message of the newest error.
-    message: String,
-    /// Number of runs with this error.
-    count: u32,
-    /// Number of these runs that are still open.
-    open: u32,
-    /// When the first attempt failed.
-    #[schema(format = DateTime)]
-    first: String,
-    /// Time of the newest error.
-    #[schema(format = DateTime)]
-    last: String,
-    /// ID of the newest run with this error.
-    example: String,
-    /// Opaque key, with which `GET /runs?cause=` lists these runs. `null` for the earlier failures of runs that were restarted.
-    cause: Option<String>,
-    /// Number of these runs that retry the step.
-    retrying: u32,
-    /// Number of these runs that are paused.
-    paused: u32,
-    /// Number of these runs that are quarantined.
-    quarantined: u32,
-    /// Number of these runs that have failed.
-    failed: u32,
-    /// If the error is a loss, the number of requests that are kept. `step` is then the name of the request.
-    dead_letters: u32,
-    /// If the error is a loss, how often something was not kept.
-    dropped: u32,
-    /// The earliest retry that waits for its time.
-    #[schema(format = DateTime)]
-    next_try: Option<String>,
-}
-
-impl From<v1::ErrorInfo> for ErrorKind {
-    fn from(error: v1::ErrorInfo) -> Self {
-        Self {
-            workflow: error.workflow,
-            step: format::optional_text(error.step),
-            code: format::optional_text(error.code),
-            message: error.message,
-            count: number(error.count),
-            open: number(error.open),
-            first: format::time(error.first_unix_ms),
-            last: format::time(error.last_unix_ms),
-            example: error.example,
-            cause: format::optional_text(error.cause),
-            retrying: number(error.retrying),
-            paused: number(error.paused),
-            quarantined: number(error.quarantined),
-            failed: number(error.failed),
-            dead_letters: number(error.dead_letters),
-            dropped: number(error.dropped),
-            next_try: format::optional_time(error.next_try_unix_ms),
-        }
-    }
-}
-
-/// List the errors of recent runs by their causes.
-#[utoipa::path(get, path = "/errors", tag = "overview", params(ErrorsParams), responses((status = 200, body = Errors)))]
-async fn errors(
-    State(http): State<Arc<Http>>,
-    Params(params): Params<ErrorsParams>,
-) -> ApiResult<Errors> {
-    let workflow = params.workflow.unwrap_or_default();
-    let message = v1::ListErrorsRequest { workflow };
-    let request = http.read_request(message, params.stale, params.at_least.as_deref());
-    let reply = http.runs.list_errors(request.await?).await?.into_inner();
-    let body = Errors {
-        errors: reply.errors.into_iter().map(ErrorKind::from).collect(),
-        looked_at: number(reply.looked_at),
-        complete: reply.complete,
-    };
-    Ok(JsonResponse::new(reply.positions, body))
 }

@@ -425,6 +425,7 @@ fn describe_leader_command(command: &LeaderCommand, ended: &mut EndedLeases) -> 
             ..AppliedCommand::new("run-schedule")
         },
         LeaderCommand::TidyLimits(_) => AppliedCommand::new("tidy-limits"),
+        LeaderCommand::RecordDurations(_) => AppliedCommand::new("record-durations"),
         LeaderCommand::JumpClock(_) => AppliedCommand::new("jump-clock"),
     }
 }
@@ -511,6 +512,7 @@ fn run_of(command: &Command) -> Option<&RunId> {
             | LeaderCommand::CollectExpiredRuns(_)
             | LeaderCommand::RunSchedule(_)
             | LeaderCommand::TidyLimits(_)
+            | LeaderCommand::RecordDurations(_)
             | LeaderCommand::JumpClock(_) => None,
         },
     }

@@ -2,7 +2,7 @@
 
 use crate::{
     apply_context::ApplyContext,
-    commands::entities,
+    commands::{deploys::builds, entities},
     entry::Deploy,
     ids::{Name, Version},
     levels,
@@ -34,6 +34,9 @@ pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Deploy) -> Re
         failures: workflow.failures,
     };
     context.put(Key::Workflow(name.clone()), Row::Workflow(row));
+    if workflow.current != version || workflow.ramp.is_some() {
+        builds::record_rollout(context, name, version, 100)?;
+    }
     entities::versions::begin_sweep(context, name, version)?;
     Ok(Reply::Deployed {
         previous: Some(workflow.current),

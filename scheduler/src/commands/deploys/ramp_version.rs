@@ -2,7 +2,10 @@
 
 use crate::{
     apply_context::ApplyContext,
-    commands::{deploys::deploy::registered_workflow, entities},
+    commands::{
+        deploys::{builds, deploy::registered_workflow},
+        entities,
+    },
     entry::RampVersion,
     reply::{Rejected, Reply},
     rows::{Fault, Key, Row, Rows},
@@ -36,6 +39,7 @@ pub fn apply<R: Rows>(
         ..workflow
     };
     context.put(Key::Workflow(name.clone()), Row::Workflow(row));
+    builds::record_rollout(context, name, version, percent)?;
     entities::versions::begin_sweep(context, &command.workflow, command.version)?;
     Ok(Reply::Deployed {
         previous: Some(current),

@@ -6,7 +6,7 @@ use crate::{
     apply_context::ApplyContext,
     bounds,
     commands::{
-        deploys::diverged_runs,
+        deploys::{builds, diverged_runs},
         entities,
         limits::{declarations, set_limit},
     },
@@ -63,7 +63,17 @@ fn attach<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Attach) -> Resul
         leaving: false,
         protocol,
         limits: limits.cloned().collect(),
+        build: command
+            .build
+            .clone()
+            .filter(|_| context.level >= levels::BUILDS),
     });
+    if known
+        .as_ref()
+        .is_none_or(|known| known.build != session.build)
+    {
+        builds::arrive(context, &session);
+    }
     let has_changed = known.as_ref() != Some(&session);
     context.put(Key::Session(id), Row::Session(Arc::clone(&session)));
     let mut warnings = register_versions(context, command)?;
@@ -253,6 +263,7 @@ fn register_workflows<R: Rows>(
                     paused_since: None,
                 };
                 context.put(Key::Workflow(name.clone()), Row::Workflow(row));
+                builds::record_rollout(context, name, version, 100)?;
             }
             Some(known) if known.current < version && known.rolled_back_from >= Some(version) => {
                 warnings.push(format!(

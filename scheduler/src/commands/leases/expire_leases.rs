@@ -6,7 +6,7 @@ use crate::{
     apply_context::ApplyContext,
     bounds,
     commands::{
-        deploys::diverged_runs,
+        deploys::{builds, diverged_runs},
         leases::{
             lost_lease::{
                 end_step_lease, lose_driver_lease, lose_step_lease, lose_undo_lease,
@@ -127,6 +127,7 @@ fn delete_session<R: Rows>(context: &mut ApplyContext<'_, R>, id: SessionId) -> 
         context.delete(Key::Session(id));
         if let Some(session) = &session {
             declarations::follow(context, session)?;
+            builds::leave(context, session);
         }
         context.emit(Effect::SessionEnded(id));
         Ok(Reply::Done)

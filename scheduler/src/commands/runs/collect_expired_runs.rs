@@ -311,6 +311,7 @@ fn without_data(run: FinishedRun) -> FinishedRun {
     FinishedRun {
         end,
         failed_step: None,
+        failed_function: None,
         timeout: None,
         failure_rows: 0,
         last_advance: None,

@@ -7,7 +7,7 @@ use crate::{
     ids::{Digest, Name, OperationNo},
     reply::End,
     time::Timestamp,
-    values::step::Attempts,
+    values::{build::FailedBuild, step::Attempts},
 };
 
 /// Steps that run in parallel may fail before the workflow returns the error of one of them.
@@ -21,13 +21,21 @@ pub struct StepFailuresFields {
     pub steps: Vec<FailedStep>,
     /// How many numbers this generation has used for `Key::FailedAttempt`.
     pub rows: u32,
+    /// Set from a failure of the workflow function until it continues.
+    pub function: Option<FailedBuild>,
 }
 
 impl StepFailures {
     /// For a finished run that opens again in the same generation.
     pub fn reopened(rows: u32) -> Self {
-        let steps = Vec::new();
-        Self(StepFailuresFields { steps, rows })
+        Self(StepFailuresFields {
+            rows,
+            ..StepFailuresFields::default()
+        })
+    }
+
+    pub fn set_function(&mut self, failed: Option<FailedBuild>) {
+        self.0.function = failed;
     }
 
     fn add(&mut self, failed: FailedStep) {

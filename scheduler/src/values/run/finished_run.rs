@@ -15,8 +15,8 @@ use crate::{
     rows::RetentionClass,
     time::{Millis, Timestamp},
     values::{
-        attribute::Attributes, child::ParentRun, entity::StoredState, run_order::RunOrder,
-        step::PendingUndo, warning::Warning,
+        attribute::Attributes, build::FailedBuild, child::ParentRun, entity::StoredState,
+        run_order::RunOrder, step::PendingUndo, warning::Warning,
     },
 };
 
@@ -40,6 +40,8 @@ pub struct FinishedRun {
     pub end: End,
     /// The step whose error the run has failed with. `None` also if it failed below level `FAILED_STEPS_REMEMBERED`.
     pub failed_step: Option<FailedStep>,
+    /// Where its function has failed.
+    pub failed_function: Option<FailedBuild>,
     /// The number of rows in the journal.
     pub journal_rows: Seq,
     pub failure_rows: u32,

@@ -25,6 +25,8 @@ pub struct Session {
     pub protocol: Protocol,
     /// Empty below level `LIMITS_FOLLOW_WORKERS`.
     pub limits: Vec<(LimitName, LimitSpec)>,
+    /// `None` below level `BUILDS`.
+    pub build: Option<Name>,
 }
 
 impl Session {

@@ -8,7 +8,10 @@ use utoipa::ToSchema;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
 use holdfast_proto::{
-    resources::runs::{STATUSES, Status},
+    resources::{
+        format::number,
+        runs::{STATUSES, Status},
+    },
     v1,
 };
 use holdfast_raft::Freshness;
@@ -143,9 +146,4 @@ impl Count {
         let count = parts.fold(0, u32::saturating_add);
         Self { count, exact }
     }
-}
-
-/// Counts of runs are small enough for JSON numbers.
-pub fn number(count: u64) -> u32 {
-    u32::try_from(count).unwrap_or(u32::MAX)
 }

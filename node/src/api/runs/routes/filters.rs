@@ -60,6 +60,8 @@ macro_rules! with_filters {
             ended_before: [Option<String>],
             /// Only runs with this text in their ID or error message, in any letter case. Of a message, only what the caller may see is searched.
             text: [Option<String>],
+            /// Finds what `text` finds, and also a part of the tenant or of the value of any attribute.
+            search: [Option<String>],
             /// Return the data of this node, even if it may be out of date.
             #[serde(default)]
             stale: [bool],
@@ -124,6 +126,7 @@ impl Http {
             ended_after_unix_ms: time("ended_after", params.ended_after)?,
             ended_before_unix_ms: time("ended_before", params.ended_before)?,
             text: params.text,
+            search: params.search,
             diverged: params.diverged,
             queue_full: params.queue_full,
             losses: params.losses,

@@ -7,12 +7,12 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::{router::OpenApiRouter, routes};
 
+use holdfast_proto::resources::format::number;
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
     ids::Name, levels, time::Timestamp, values::ended_runs::EndedRuns, views,
 };
 
-use super::counts::number;
 use crate::api::{
     Hop,
     access::Caller,
