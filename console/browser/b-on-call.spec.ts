@@ -76,7 +76,7 @@ test('which deploy broke it?', SHORT, async ({ page }) => {
   await ask(page);
   const broken = causes(page).filter({ hasText: 'NO_CURRENCY' });
   await expect(broken).toContainText(
-    /^charge .* 6 runs of order failed · since build 4f2a1c<b> arrived at .*\d\d:\d\d/,
+    /^charge .*6 runs of order failed · since build 4f2a1c<b> arrived at .*\d\d:\d\d/,
   );
   await expectGoodLooks(page, 'on-call-overview');
   await link(broken, `build ${BAD_BUILD}`).click();

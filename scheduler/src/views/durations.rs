@@ -49,7 +49,9 @@ impl History {
     }
 
     fn add(&mut self, interval: &WorkflowDurations) {
-        self.0.entry(interval.from).or_default().add(interval);
+        let empty = || WorkflowDurations::starting_at(interval.from);
+        let sum = self.0.entry(interval.from).or_insert_with(empty);
+        sum.add(interval);
     }
 
     /// All intervals together. If they have too many steps, those of the newest ones keep their names.
@@ -155,6 +157,19 @@ mod tests {
         });
         let found = Series(intervals.collect()).slowdown()?;
         Some((found.from.0, found.factor()))
+    }
+
+    #[test]
+    fn the_intervals_of_merged_partitions_keep_their_times() {
+        let (mut partition, mut merged) = (History::default(), History::default());
+        for from in [60_000, 120_000] {
+            let mut interval = WorkflowDurations::starting_at(Timestamp(from));
+            interval.runs.record(Millis(10));
+            partition.add(&interval);
+        }
+        merged.merge(&partition);
+        let times: Vec<u64> = merged.of_runs().0.iter().map(|(from, _)| from.0).collect();
+        assert_eq!(times, [60_000, 120_000]);
     }
 
     #[test]
