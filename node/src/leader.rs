@@ -531,7 +531,7 @@ impl LeaderTask {
                 | Output::ConfirmStop { .. } => offers.push(Offer::Output(output)),
                 Output::SessionEnded(session) => {
                     self.partition.drains.forget(session);
-                    self.partition.unclaimed_leases.forget(session);
+                    self.partition.claims.lock().forget(session);
                     offers.push(Offer::Output(output));
                 }
             }

@@ -48,10 +48,7 @@ use crate::{
         watchers::Watchers,
     },
     time::group_clock::GroupClock,
-    workers::{
-        drains::Drains, replays::PendingReplays, streams::Streams,
-        unclaimed_leases::UnclaimedLeases,
-    },
+    workers::{drains::Drains, replays::PendingReplays, streams::Streams},
 };
 
 /// The partition that stores what a cluster has only once, such as its API keys and the records of its changes.
@@ -78,7 +75,7 @@ pub struct Partition {
     pub clock: Arc<GroupClock>,
     pub streams: Streams,
     pub drains: Drains,
-    pub unclaimed_leases: UnclaimedLeases,
+    pub claims: parking_lot::Mutex<holdfast_scheduler::leader::Claims>,
     /// Replays that this node has requested from workers.
     pub replays: PendingReplays,
     pub run_metrics: RunMetrics,
@@ -264,7 +261,6 @@ impl Partition {
         }
         self.streams.forget_outputs();
         self.drains.clear();
-        self.unclaimed_leases.clear();
     }
 
     /// Sends a worker the address of the leader. The address is empty while it is not known.

@@ -4,4 +4,3 @@ pub mod drains;
 pub mod promised_terms;
 pub mod replays;
 pub mod streams;
-pub mod unclaimed_leases;

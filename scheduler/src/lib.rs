@@ -35,6 +35,7 @@ pub mod memory_indexes;
 pub mod packed_work;
 mod pending_rows;
 pub mod recovery;
+pub mod relay;
 pub mod repeated_payload;
 pub mod reply;
 pub mod rows;

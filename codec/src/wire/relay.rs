@@ -39,6 +39,16 @@ pub enum Next {
     Repeat,
 }
 
+impl Next {
+    /// Whether the next request of the same sender to the same run may be sent, because it cannot overtake this one.
+    pub fn ends_turn(&self) -> bool {
+        match self {
+            Self::Settle(..) | Self::Wait => true,
+            Self::Withdraw(_) | Self::Repeat => false,
+        }
+    }
+}
+
 #[derive(Debug, PartialEq, Eq)]
 pub struct Withdrawal {
     /// What the sender gets if it succeeds.

@@ -19,6 +19,8 @@ use super::requests::{self, Checked, invalid};
 
 /// The protocol of workers that make single calls instead of opening a stream.
 pub const PROTOCOL: Protocol = large_payload::PROTOCOL;
+/// A reply of this size gets no further steps. A single step may have 64 MiB.
+const REPLY_BYTES_MAX: usize = 2 << 20;
 
 /// The session of a worker as a text. It contains the process, so that a wrong number cannot name the
 /// session of another worker.
@@ -99,6 +101,24 @@ pub fn register(request: &v1::RegisterRequest, process: &str) -> Checked<Attach>
         ..v1::Hello::default()
     };
     requests::attach(&hello, PROTOCOL)
+}
+
+/// Gives a worker as many of the offered steps as it has free slots. It may have had more when they were leased. Its next
+/// call gets the others.
+pub fn lease_reply(offered: impl Iterator<Item = v1::Execute>, free_slots: u64) -> v1::LeaseReply {
+    let (mut reply, mut bytes) = (v1::LeaseReply::default(), 0);
+    for execute in offered {
+        bytes += execute.input.len() + execute.output.len();
+        // The leader offers a lease again at each poll.
+        let is_repeated = |known: &v1::Assignment| known.fence == execute.fence;
+        if !reply.assignments.iter().any(is_repeated) {
+            reply.assignments.push(assignment(execute));
+        }
+        if bytes >= REPLY_BYTES_MAX || reply.assignments.len() as u64 >= free_slots {
+            break;
+        }
+    }
+    reply
 }
 
 /// What a worker gets with a lease.

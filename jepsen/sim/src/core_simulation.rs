@@ -214,6 +214,9 @@ fn generate_history(generator: &mut Generator) -> Result<(), Violation> {
     } else if generator.swarm.has_entities() {
         check_at_end(&generator.history.group, generator.swarm.replay_every)?;
         generator.add_part_with_entities()?;
+    } else if generator.swarm.has_calling_worker() {
+        generator.history.group.check_full_state()?;
+        generator.add_part_with_calling_worker()?;
     }
     check_at_end(&generator.history.group, generator.swarm.replay_every)
 }

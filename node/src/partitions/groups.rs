@@ -31,10 +31,7 @@ use crate::{
     },
     stop::stopped,
     time::group_clock::GroupClock,
-    workers::{
-        drains::Drains, replays::PendingReplays, streams::Streams,
-        unclaimed_leases::UnclaimedLeases,
-    },
+    workers::{drains::Drains, replays::PendingReplays, streams::Streams},
 };
 
 const PROBE_PAUSE: Duration = Duration::from_millis(250);
@@ -180,7 +177,7 @@ fn open_partition(
         clock,
         streams: Streams::default(),
         drains: Drains::default(),
-        unclaimed_leases: UnclaimedLeases::default(),
+        claims: parking_lot::Mutex::default(),
         replays: PendingReplays::default(),
         run_metrics: RunMetrics::default(),
         watchers: Watchers::default(),

@@ -8,6 +8,7 @@
 //! `now` is the group clock.
 
 mod abilities;
+mod claims;
 pub mod clock_rate;
 mod demand;
 mod effects;
@@ -28,6 +29,7 @@ mod worker_load;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use claims::{Claims, HeartbeatCall, Unclaimed};
 pub use demand::Demand;
 pub use leader_view::LeaderView;
 pub use messages::{CommandOutcome, Input, Output};

@@ -102,6 +102,10 @@ milestones! {
     RequestStartedRun "a run started by a request", RequestSentAgain "a request sent to another generation",
     OutcomeExpired "the outcome of a request forgotten after a day",
 
+    UnclaimedReturned "a step that its worker has not claimed in time",
+    UnbegunReturned "a step that a leaving worker has never claimed",
+    RequestAfterAnother "a request in its turn after another one that has no outcome",
+
     FunctionEmitted "a batch of a function", UndoEmitted "a batch of an undo", BatchRepeated "a repeated batch",
     BatchRetried "the first batch of another attempt", StreamTrimmed "a stream without its oldest batches",
     OldStreamDeleted "a position in a deleted stream of an earlier generation",

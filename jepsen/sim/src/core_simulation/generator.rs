@@ -3,6 +3,7 @@
 //! Most commands are chosen to fit the current rows. Some are late, repeated, too large or invalid
 //! on purpose. Nothing is checked here.
 
+mod calling_workers;
 mod capacities;
 mod client_commands;
 mod entities;

@@ -249,6 +249,11 @@ impl Swarm {
         self.entries % 5 == 2
     }
 
+    /// Whether the history continues with a worker that makes single calls. As with schedules, the dice do not decide this.
+    pub fn has_calling_worker(&self) -> bool {
+        self.entries % 5 == 4 && !self.has_leaders
+    }
+
     pub fn next_action(&self, dice: &mut Dice) -> Action {
         self.actions[dice.weighted(&self.weights)]
     }

@@ -24,7 +24,7 @@ use tokio::{
 };
 use tonic::{Request, Response, Status};
 
-use super::lanes::Turn;
+use super::turns::Turn;
 use crate::{
     api::{
         Api, describe,
@@ -100,7 +100,7 @@ impl Delivery {
                     .await;
                 next = relay::after_withdrawal(answer, planned);
             }
-            if next != Next::Repeat {
+            if next.ends_turn() {
                 drop(held.take());
             }
             if next == Next::Wait {

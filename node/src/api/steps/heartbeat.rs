@@ -1,9 +1,9 @@
 //! `Steps.Heartbeat`: extends the leases of a worker, and records the progress of its attempts.
 
-use std::{collections::BTreeSet, sync::atomic::Ordering, time::Duration};
+use std::sync::atomic::Ordering;
 
 use futures::future::join_all;
-use tokio::{sync::oneshot, time::Instant};
+use tokio::sync::oneshot;
 use tonic::Status;
 
 use holdfast_codec::wire::{
@@ -13,18 +13,17 @@ use holdfast_codec::wire::{
 use holdfast_proto::v1;
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
-    entry::{ClientCommand, ReturnLeases, Work},
-    ids::{Fence, OperationNo, RunId, SessionId},
+    entry::{ClientCommand, Work},
+    ids::{Epoch, Fence, SessionId},
+    leader::{Claims, HeartbeatCall},
     reply::{Rejected, Reply},
     rows::TypedRows,
-    values::{run::Run, step::AfterLostLease},
+    time::Millis,
 };
 
 use super::{StepsApi, propose, sessions::session_ended};
 use crate::{api::status, leader::Heartbeat, partitions::Partition};
 
-/// The number of lease terms after which another worker gets a step that this one has never named.
-const UNCLAIMED_TERMS: u32 = 2;
 const NO_LEASE: &str = "its lease has ended";
 const NOT_NEEDED: &str = "its result is not needed any more";
 
@@ -90,39 +89,26 @@ impl StepsApi {
         })
     }
 
-    /// Lets other workers have the steps that this one has got, but never named. A busy worker may ask for its next
-    /// steps only much later. A step that must not be repeated stays, because its run would wait for a person to say
-    /// whether it has begun.
+    /// Lets other workers have the steps that this one has got, but never named.
     async fn return_unclaimed(
         &self,
         partition: &Partition,
         session: SessionId,
         named: &[Fence],
     ) -> Result<(), Status> {
-        let term = Duration::from_millis(partition.lease_term_ms.load(Ordering::Relaxed));
-        let (live, now) = (live_leases(partition, session), Instant::now());
-        let unclaimed = &partition.unclaimed_leases;
-        let overdue = unclaimed.overdue(session, &live, named, UNCLAIMED_TERMS * term, now);
+        let term = Millis(partition.lease_term_ms.load(Ordering::Relaxed));
+        let now = partition.approximate_now();
+        let unclaimed = with_claims(partition, session, named, |claims, call| {
+            claims.note_heartbeat(call, term, now)
+        });
         // A call that is waiting gets them in a moment.
-        if overdue.is_empty() || partition.streams.of(session).is_some() {
+        if unclaimed.is_empty() || partition.streams.of(session).is_some() {
             return Ok(());
         }
-        let others = other_leases(partition, session, named);
         let read = self.0.read(partition, Freshness::Stale, move |rows| {
-            let mut steps = Vec::new();
-            for (run, operation, fence) in others {
-                if overdue.contains(&fence) && !may_pause(rows.run(&run)?.as_deref(), operation) {
-                    steps.push((run, operation, fence));
-                }
-            }
-            Ok(steps)
+            unclaimed.into_command(rows)
         });
-        let (steps, _) = read.await?;
-        if !steps.is_empty() {
-            let returned = ReturnLeases {
-                steps,
-                ..ReturnLeases::default()
-            };
+        if let (Some(returned), _) = read.await? {
             propose(partition, ClientCommand::ReturnLeases(returned)).await?;
         }
         Ok(())
@@ -210,65 +196,31 @@ fn leased_work(partition: &Partition, session: SessionId, fence: Fence) -> Optio
     Some(work.clone())
 }
 
-fn live_leases(partition: &Partition, session: SessionId) -> BTreeSet<Fence> {
-    let indexes = partition.indexes.read();
-    let leases = indexes.leases.get(&session).into_iter().flatten();
-    leases.map(|(fence, _)| *fence).collect()
-}
-
-/// Whether a run pauses if the lease on this step ends.
-fn may_pause(run: Option<&Run>, operation: OperationNo) -> bool {
-    let step = run.and_then(|run| run.step(operation));
-    step.is_some_and(|step| step.after_lost_lease() == AfterLostLease::PauseRun)
-}
-
-/// Returns the leases that a leaving worker does not name. If it names none, its session ends.
-///
-/// A worker names a lease before it begins the step. So a step that it has never named can go to another worker even if
-/// it must not be repeated. What was named to an earlier leader is not known.
+/// Returns the leases that a leaving worker does not name.
 async fn return_others(
     partition: &Partition,
     session: SessionId,
-    held: &[Fence],
+    named: &[Fence],
 ) -> Result<(), Status> {
-    let claimed = partition.unclaimed_leases.claimed(session, held);
-    let epoch = partition.clock.epoch().unwrap_or(u64::MAX);
-    let (unbegun, begun): (Vec<_>, Vec<_>) = other_leases(partition, session, held)
-        .into_iter()
-        .partition(|(_, _, fence)| fence.log_index().0 > epoch && !claimed.contains(fence));
-    if !begun.is_empty() {
-        let returned = ReturnLeases {
-            steps: begun,
-            ..ReturnLeases::default()
-        };
-        propose(partition, ClientCommand::ReturnLeases(returned)).await?;
-    }
-    if !unbegun.is_empty() || held.is_empty() {
-        let returned = ReturnLeases {
-            steps: unbegun,
-            unbegun: true,
-            rest_of: held.is_empty().then_some(session),
-            ..ReturnLeases::default()
-        };
+    for returned in with_claims(partition, session, named, Claims::note_leaving) {
         propose(partition, ClientCommand::ReturnLeases(returned)).await?;
     }
     Ok(())
 }
 
-/// The leases of a session that its worker has not named.
-fn other_leases(
+/// Reads the leases while the claims are locked. Older ones could lack a lease that another call has just claimed.
+fn with_claims<T>(
     partition: &Partition,
     session: SessionId,
-    held: &[Fence],
-) -> Vec<(RunId, OperationNo, Fence)> {
-    let indexes = partition.indexes.read();
-    let leases = indexes.leases.get(&session).into_iter().flatten();
-    let others = leases.filter(|(fence, _)| !held.contains(fence));
-    let steps = others.filter_map(|(fence, (work, _))| match work {
-        Work::Step(run, operation) | Work::Undo(run, operation) => {
-            Some((run.clone(), *operation, *fence))
-        }
-        Work::Run(_) => None,
-    });
-    steps.collect()
+    named: &[Fence],
+    decide: impl FnOnce(&mut Claims, HeartbeatCall<'_>) -> T,
+) -> T {
+    let mut claims = partition.claims.lock();
+    let call = HeartbeatCall {
+        session,
+        named,
+        epoch: partition.clock.epoch().map(Epoch),
+        indexes: &partition.indexes.read(),
+    };
+    decide(&mut claims, call)
 }

@@ -1,6 +1,6 @@
 //! `Steps.Lease`: waits until the leader has steps for a worker.
 
-use std::{sync::Arc, time::Duration};
+use std::{iter, sync::Arc, time::Duration};
 
 use futures::{FutureExt, StreamExt, stream::BoxStream};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
@@ -26,8 +26,6 @@ use crate::{
 const WAIT_MAX: Duration = Duration::from_secs(30);
 /// A lease is committed before the worker gets it, which takes a moment.
 const WAIT_MIN: Duration = Duration::from_millis(100);
-/// A reply of this size gets no further steps. A single step may have 64 MiB.
-const BYTES_GATHERED_MAX: usize = 2 << 20;
 
 type Messages = BoxStream<'static, Result<v1::ToWorker, Status>>;
 
@@ -163,63 +161,18 @@ impl Drop for OpenCall {
     }
 }
 
-/// Adds the steps that have arrived together with the first one, as many as the worker has free slots. It may have had
-/// more when they were leased. The next call gets the others.
+/// Replies with the first step, and those that have arrived together with it.
 fn gather(first: v1::Execute, messages: &mut Messages, free_slots: u64) -> v1::LeaseReply {
-    let size = |execute: &v1::Execute| execute.input.len() + execute.output.len();
-    let mut bytes = size(&first);
-    let mut assignments = vec![steps::assignment(first)];
-    while bytes < BYTES_GATHERED_MAX
-        && (assignments.len() as u64) < free_slots
-        && let Some(Some(Ok(message))) = messages.next().now_or_never()
-        && let Some(ToWorker::Execute(execute)) = message.message
-    {
-        bytes += size(&execute);
-        let assignment = steps::assignment(execute);
-        // The leader offers a lease again at each poll.
-        let is_known = |known: &v1::Assignment| known.lease == assignment.lease;
-        if !assignments.iter().any(is_known) {
-            assignments.push(assignment);
-        }
-    }
-    v1::LeaseReply {
-        assignments,
-        drain: None,
-    }
+    let others = iter::from_fn(|| match messages.next().now_or_never()??.ok()?.message? {
+        ToWorker::Execute(execute) => Some(execute),
+        _ => None,
+    });
+    steps::lease_reply(iter::once(first).chain(others), free_slots)
 }
 
 fn drained(drain: v1::Drain) -> v1::LeaseReply {
     v1::LeaseReply {
         assignments: Vec::new(),
         drain: Some(drain),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use futures::stream;
-
-    use super::*;
-
-    #[test]
-    fn a_worker_gets_no_more_steps_than_it_has_free_slots() {
-        let execute = |fence| v1::Execute {
-            run: "order-1".to_owned(),
-            fence,
-            ..v1::Execute::default()
-        };
-        let gathered = |free_slots| {
-            let offered = [7, 8, 9].map(|fence| {
-                let message = Some(ToWorker::Execute(execute(fence)));
-                Ok(v1::ToWorker { message })
-            });
-            let mut messages: Messages = stream::iter(offered).boxed();
-            let reply = gather(execute(7), &mut messages, free_slots);
-            let fences = reply.assignments.iter().map(|assignment| assignment.fence);
-            fences.collect::<Vec<u64>>()
-        };
-        assert_eq!(gathered(1), [7]);
-        assert_eq!(gathered(2), [7, 8]);
-        assert_eq!(gathered(4), [7, 8, 9]);
     }
 }

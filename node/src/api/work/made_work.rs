@@ -3,7 +3,6 @@
 use holdfast_scheduler::{
     entry::{Advance, ChildSpec, OperationKind},
     rows::TypedRows,
-    values::run::Run,
 };
 
 use super::{StreamReader, children::children_of};
@@ -26,7 +25,7 @@ impl StreamReader {
         };
         let workflows = children().map(|child| &child.workflow);
         if !partition.pace.admits(&advance.run, sends, workflows)
-            && run().is_some_and(|run| can_wait(&run))
+            && run().is_some_and(|run| run.can_wait_for_results())
         {
             return false;
         }
@@ -42,12 +41,6 @@ impl StreamReader {
         }
         true
     }
-}
-
-/// A step that has ended sends no heartbeats while its result waits, so it could lose its lease.
-fn can_wait(run: &Run) -> bool {
-    let mut leases = run.leases_by_target();
-    leases.all(|(_, lease)| lease.heartbeat.is_none())
 }
 
 fn count_sends(advance: &Advance) -> usize {

@@ -100,6 +100,13 @@ impl Run {
         drive.chain(steps).chain(undos)
     }
 
+    /// Whether a node may hold back an Advance with results. A step that has ended sends no heartbeats while its result
+    /// waits, and its timeout goes on, so it could lose its lease.
+    pub fn can_wait_for_results(&self) -> bool {
+        let mut leases = self.leases_by_target();
+        leases.all(|(_, lease)| lease.heartbeat.is_none() && lease.timeout.is_none())
+    }
+
     /// Whether there is a live lease with this fence for this part of the run.
     pub fn has_lease(&self, target: LeaseTarget, fence: Fence) -> bool {
         let attempts = match target {

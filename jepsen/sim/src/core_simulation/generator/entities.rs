@@ -8,6 +8,7 @@
 mod bad_deploys;
 mod handlers;
 mod operators;
+mod ordered_relay;
 mod relay;
 pub(super) mod second_tries;
 mod senders;
@@ -80,6 +81,8 @@ impl Generator {
         }
         if self.dice.chance(60) {
             self.add_second_tries()?;
+        } else {
+            self.add_ordered_deliveries()?;
         }
         Ok(())
     }

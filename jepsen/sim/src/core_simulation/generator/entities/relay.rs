@@ -29,11 +29,22 @@ pub(super) struct Relay {
 }
 
 #[derive(Debug)]
-struct Delivery {
+pub(super) struct Delivery {
     key: OutgoingKey,
     request: Arc<OutgoingRequest>,
-    next: Next,
+    pub(super) next: Next,
     is_dead_letter: bool,
+}
+
+impl Delivery {
+    pub(super) fn new(key: OutgoingKey, request: Arc<OutgoingRequest>) -> Self {
+        Self {
+            key,
+            request,
+            next: Next::Repeat,
+            is_dead_letter: false,
+        }
+    }
 }
 
 impl Generator {
@@ -79,17 +90,34 @@ impl Generator {
             .outgoing()
             .into_iter()
             .filter(|(key, _)| key.due <= self.now);
-        due.map(|(key, request)| Delivery {
-            key,
-            request,
-            next: Next::Repeat,
-            is_dead_letter: false,
-        })
-        .collect()
+        due.map(|(key, request)| Delivery::new(key, request))
+            .collect()
     }
 
     /// Makes the calls of a delivery until it has to wait. Each kind of fault hits `fault_percent` of them.
-    fn deliver(&mut self, delivery: Delivery, fault_percent: u64) -> Result<(), Violation> {
+    pub(super) fn deliver(
+        &mut self,
+        delivery: Delivery,
+        fault_percent: u64,
+    ) -> Result<(), Violation> {
+        let delivery = self.make_call(delivery, fault_percent)?;
+        let goes_on = |delivery: &Delivery| !matches!(delivery.next, Next::Repeat | Next::Wait);
+        let Some(delivery) = delivery.filter(goes_on) else {
+            return Ok(());
+        };
+        if self.dice.chance(fault_percent) {
+            self.entities.relay.paused.push(delivery);
+            return Ok(());
+        }
+        self.deliver(delivery, fault_percent)
+    }
+
+    /// Returns the delivery with its next call, unless this one was its last.
+    pub(super) fn make_call(
+        &mut self,
+        delivery: Delivery,
+        fault_percent: u64,
+    ) -> Result<Option<Delivery>, Violation> {
         let Delivery {
             key,
             request,
@@ -122,23 +150,15 @@ impl Generator {
                     is_dead_letter,
                     origin,
                 });
-                return self.transmit(settle, fault_percent).map(drop);
+                return self.transmit(settle, fault_percent).map(|_| None);
             }
         };
-        if matches!(next, Next::Repeat | Next::Wait) {
-            return Ok(());
-        }
-        let delivery = Delivery {
+        Ok(Some(Delivery {
             key,
             request,
             next,
             is_dead_letter,
-        };
-        if self.dice.chance(fault_percent) {
-            self.entities.relay.paused.push(delivery);
-            return Ok(());
-        }
-        self.deliver(delivery, fault_percent)
+        }))
     }
 
     /// Returns the reply, unless it or the call is lost.
