@@ -102,6 +102,19 @@ impl<P: Part> Part for Option<P> {
     }
 }
 
+impl<P: Part> Part for Box<P> {
+    fn read(part: &mut Option<Self>, number: u32, field: Field<'_>) -> Result<(), DecodeError> {
+        let mut read = None;
+        P::read(&mut read, number, field)?;
+        *part = read.map(Self::new).or(part.take());
+        Ok(())
+    }
+
+    fn write(&self, out: &mut Writer) {
+        P::write(self, out);
+    }
+}
+
 #[inline]
 pub(crate) fn value_or_default<T: Value>(
     value: Option<T>,

@@ -13,6 +13,7 @@ mod history;
 pub mod keys;
 pub mod log;
 mod reader;
+mod reasons;
 pub mod rows;
 mod schedules;
 mod second_tries;

@@ -17,7 +17,7 @@ use std::{collections::BTreeSet, fmt::Write};
 
 use bytes::Bytes;
 use holdfast_codec::{keys, log, rows};
-use holdfast_scheduler::entry::RunAction;
+use holdfast_scheduler::{entry::RunAction, levels};
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::new(), |mut text, byte| {
@@ -103,4 +103,30 @@ fn every_variant_has_a_sample() {
         .flat_map(|(key, row)| samples::row_names(key, row))
         .collect();
     assert_eq!(found, all(samples::ROW_NAMES));
+}
+
+#[test]
+fn earlier_levels_keep_their_sentences_for_reasons_and_notes_and_these_are_read_without_a_loss() {
+    let mut lines = Vec::new();
+    for level in [levels::RELEASE_0_1_0, levels::RELEASE_0_5_0] {
+        for reason in samples::reasons() {
+            let stored = reason.clone().into_stored(level);
+            let read = stored.facts().into_owned();
+            assert!(
+                read == reason || read == stored,
+                "{stored:?} is read as {read:?}"
+            );
+            lines.push(format!("{} {stored:?} read: {}", level.0, read == reason));
+        }
+        for note in samples::notes() {
+            let stored = note.clone().into_stored(level);
+            let read = stored.facts().into_owned();
+            assert!(
+                read == note || read == stored,
+                "{stored:?} is read as {read:?}"
+            );
+            lines.push(format!("{} {stored:?} read: {}", level.0, read == note));
+        }
+    }
+    assert_eq!(lines, committed_lines("sentences.txt", &lines));
 }

@@ -28,6 +28,7 @@ use crate::{
     serial_queue,
     time::{Millis, Timestamp},
     trouble,
+    values::reason::Reason,
     values::{
         ended_runs::{EndedRuns, minute_of_day},
         limit::Limit,
@@ -163,10 +164,8 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
     fn quarantine_run(&mut self, id: &RunId) -> Result<(), Fault> {
         if let Some(run) = self.run(id)? {
             let mut run = Arc::unwrap_or_clone(run);
-            let (log_index, slot) = (self.log_index, self.slot);
-            let evidence =
-                format!("command {slot} of log entry {log_index} broke a rule of Holdfast");
-            self.quarantine(&mut run, evidence);
+            let (log_index, slot) = (self.log_index.0, self.slot.0);
+            self.quarantine(&mut run, Reason::BrokenRule { log_index, slot });
             self.store_run(run);
             let changes = index_rows::derive(self)?;
             self.commit(&changes);
@@ -177,7 +176,7 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
 
     /// Quarantines a run whose driver does not know the reason. The driver has to stop its steps, because a person may
     /// resume or cancel the run at any time.
-    pub fn quarantine(&mut self, run: &mut Run, evidence: String) {
+    pub fn quarantine(&mut self, run: &mut Run, evidence: Reason) {
         if let Some(drive) = run.driver.lease {
             self.emit(Effect::Stop {
                 work: Work::Run(run.id.clone()),
@@ -321,6 +320,9 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
         );
         if self.level >= levels::RETRYING_INDEX && run.has_outdated_marks() {
             Arc::make_mut(&mut run).mark_failing(self.now);
+        }
+        if self.level < levels::FACTS_IN_ROWS && run.is_paused_or_quarantined() {
+            Arc::make_mut(&mut run).store_reason_at(self.level);
         }
         self.put(Key::Run(run.id.clone()), Row::Run(run));
     }

@@ -17,7 +17,7 @@ mod versions;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    commands::leases::{lost_lease::LOST_WORKERS, room::places_of},
+    commands::leases::room::places_of,
     effect::Needs,
     entry::Work,
     ids::{LimitName, Name, OperationNo, Protocol, RunId, SerialKey, SessionId, Ticket, Version},
@@ -33,10 +33,7 @@ use crate::{
     views::{self, AnyRun, OpenView, Reader},
 };
 
-pub use self::{
-    for_log::for_log,
-    pause::{pause_reason, without_panic},
-};
+pub use self::{for_log::for_log, pause::pause_reason};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Explanation {
@@ -197,16 +194,13 @@ fn explain_open_run<R: ReadRows + ?Sized>(
     }
     Ok(match &run.mode {
         Mode::Paused {
-            reason,
-            by_system: true,
-            ..
-        } => with_reason(
-            "paused by the system".to_owned(),
-            &pause_reason(run, reason),
-        ),
-        Mode::Paused { reason, .. } => with_reason("paused by a person".to_owned(), reason),
+            by_system: true, ..
+        } => with_reason("paused by the system".to_owned(), &pause_reason(run)),
+        Mode::Paused { reason, .. } => {
+            with_reason("paused by a person".to_owned(), &reason.to_string())
+        }
         Mode::Quarantined { evidence, .. } => {
-            with_reason("quarantined".to_owned(), &quarantine_reason(evidence))
+            with_reason("quarantined".to_owned(), &evidence.facts().for_people())
         }
         Mode::Scheduled { .. } | Mode::Undoing { .. } | Mode::Live if run.waits_for_turn() => {
             explain_turn(rows, queues, run, now)?
@@ -233,15 +227,6 @@ fn explain_open_run<R: ReadRows + ?Sized>(
             (Some(drive), _) => room::explain_driver(rows, run, drive.session, now)?,
         },
     })
-}
-
-/// The reason for a quarantine as people read it, without the ids of worker processes that do not exist any more.
-pub fn quarantine_reason(stored: &str) -> String {
-    if !stored.starts_with("its worker died ") && !stored.contains(LOST_WORKERS) {
-        return without_panic(stored).into_owned();
-    }
-    let reason = stored.split_once(": ").map_or(stored, |(reason, _)| reason);
-    reason.to_owned()
 }
 
 /// Says which run has to end first, and why that has not happened yet.

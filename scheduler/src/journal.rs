@@ -9,6 +9,7 @@ use crate::{
     levels,
     reply::{ItemOutcomes, JournalRow, Outcome},
     rows::{Key, Row, Rows},
+    values::note::Note,
     values::run::Run,
 };
 
@@ -33,6 +34,9 @@ impl<R: Rows> ApplyContext<'_, R> {
             note: None,
         };
         fill(&mut row);
+        if let Some(note) = &mut row.note {
+            **note = note.clone().into_stored(self.level);
+        }
         run.journal.append(&row, self.level);
         let row = Arc::new(row);
         self.put(
@@ -40,6 +44,11 @@ impl<R: Rows> ApplyContext<'_, R> {
             Row::Journal(row.clone()),
         );
         row
+    }
+
+    /// Appends a note that the driver need not see.
+    pub fn append_note(&mut self, run: &mut Run, note: Note) -> Arc<JournalRow> {
+        self.append_journal(run, |row| row.note = Some(Box::new(note)))
     }
 
     /// Writes to the journal what happened outside of the run, and informs the driver. A run
@@ -55,7 +64,7 @@ impl<R: Rows> ApplyContext<'_, R> {
             row.signal_ticket = signal_ticket.unwrap_or_default();
             row.items = delivery.items;
             row.cancel = delivery.cancel;
-            row.note = delivery.note;
+            row.note = delivery.note.map(Box::new);
         });
         match run.driver.lease {
             None => run.wake(self.now),
@@ -76,7 +85,7 @@ pub struct Delivery {
     pub signal_ticket: Option<Ticket>,
     pub items: Option<ItemOutcomes>,
     pub cancel: Option<String>,
-    pub note: Option<String>,
+    pub note: Option<Note>,
 }
 
 impl Delivery {
@@ -86,9 +95,9 @@ impl Delivery {
             ..Self::default()
         }
     }
-    pub fn note(note: impl Into<String>) -> Self {
+    pub fn note(note: Note) -> Self {
         Self {
-            note: Some(note.into()),
+            note: Some(note),
             ..Self::default()
         }
     }

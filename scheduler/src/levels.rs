@@ -10,18 +10,17 @@
 //! that they get follows from the level.
 //!
 //! These texts are stored, so they cannot be reworded without a new level:
-//! - notes, outcomes and reasons in the journal (`JournalRow`);
-//! - why a run is paused or quarantined (`Mode`), and the last error of a step (`Attempts`);
+//! - outcomes and cancellations in the journal (`JournalRow`), and the last error of a step (`Attempts`);
 //! - the codes and messages of failed attempts (`FailedAttempt`);
 //! - how a run ended (`End`), which includes `explain::activity_at_timeout`;
 //! - why a child has failed or was not started (`values::child`), which includes `Rejected::UnknownWorkflow`;
 //! - why an attribute, a view or a signal was left out (`Warning`);
 //! - why a request was refused, if its function has not said so (`RequestOutcome`);
 //! - the codes and messages of losses and dead letters (`Loss`, `DeadLetter`);
-//! - notices of trouble (`trouble::notice`), which include step, code and message of `views::errors`;
+//! - notices of trouble (`trouble::notice`), which include the words of `Reason`, and step, code and message of `views::errors`;
 //! - the actions and details of audit records (`AuditRecord`).
 //!
-//! All other refusals (`Rejected`) and explanations are not stored.
+//! All other refusals (`Rejected`) and explanations are not stored, and reasons and notes are stored as facts.
 
 use crate::ids::FeatureLevel;
 
@@ -166,7 +165,7 @@ pub const DROPPED_OPERATIONS_WITHDRAWN: FeatureLevel = RELEASE_0_2_0;
 pub const LATE_REPORTS: FeatureLevel = RELEASE_0_2_0;
 /// A step that must not be repeated fails after the loss of its worker if its retry policy says so.
 pub const LOST_STEPS_MAY_FAIL: FeatureLevel = RELEASE_0_2_0;
-/// A run that has lost too many workers is quarantined with the text of `LOST_WORKERS`.
+/// A run that has lost too many workers has another sentence as its reason.
 pub const LOST_WORKERS_REWORDED: FeatureLevel = RELEASE_0_2_0;
 /// The outputs of the items of maps can be large.
 pub const LARGE_ITEM_OUTPUTS: FeatureLevel = RELEASE_0_2_0;
@@ -364,3 +363,5 @@ pub const BUILDS: FeatureLevel = RELEASE_0_6_0;
 pub const DURATIONS: FeatureLevel = RELEASE_0_6_0;
 /// People can mark causes of errors (`MarkCause`).
 pub const CAUSE_MARKS: FeatureLevel = RELEASE_0_6_0;
+/// Reasons and notes are stored as facts, and not as sentences (`Reason`, `Note`).
+pub const FACTS_IN_ROWS: FeatureLevel = RELEASE_0_6_0;

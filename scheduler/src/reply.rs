@@ -13,6 +13,7 @@ use crate::{
     },
     shell,
     time::{Millis, Timestamp, format_span},
+    values::note::Note,
     values::{cluster_call::CallTarget, limit::LimitSpec, outgoing::FailureOrigin, run::KeySource},
 };
 
@@ -187,8 +188,8 @@ pub struct JournalRow {
     pub operations: Vec<Operation>,
     /// The reason of a cancel request. The workflow sees it at every operation from here on.
     pub cancel: Option<String>,
-    /// A message for people, for example that the run was paused.
-    pub note: Option<String>,
+    /// For people, for example that the run was paused.
+    pub note: Option<Box<Note>>,
 }
 
 /// How some items of a map ended, in the order in which they did.

@@ -12,6 +12,7 @@ use holdfast_scheduler::{
     ids::{Name, OperationNo, PayloadId, RunId},
     reply::{JournalRow, Outcome},
     time::{Timestamp, format_span},
+    values::note::Note,
     views::{self, AnyRun},
 };
 
@@ -57,11 +58,10 @@ fn text(state: &State, id: &RunId, run: &AnyRun) -> String {
     lines.join("\n") + "\n"
 }
 
-/// Notes are stored texts. One of them says in other words that a step was undone.
-fn describe_note(note: &str) -> String {
-    match note.split_once(" took back entry ") {
-        Some((undo, entry)) => format!("{entry} undone by {undo}"),
-        None => note.to_owned(),
+fn describe_note(note: &Note) -> String {
+    match note {
+        Note::Undone { undo, operation } => format!("{operation} undone by {undo}"),
+        note => note.to_string(),
     }
 }
 

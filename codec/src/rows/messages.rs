@@ -15,6 +15,7 @@ use holdfast_scheduler::{
         limit::{Limit, Scope, ServedTurn},
         limit_waiter::{Arrival, UndoLimits},
         map::Map,
+        reason::Reason,
         run::{
             Answer, BufferedSignal, CachedWorkflow, Call, CallNumbers, ChildrenFields,
             DriverFields, DriverLease, EarlierGeneration, FailedStep, Failures, FinishedRun,
@@ -345,7 +346,7 @@ message! {
         7 => outcomes,
         8 => operations,
         9 => cancel,
-        10 => note,
+        _ => note,
         71 => items,
         (140, 141) => signal_ticket,
     }
@@ -464,18 +465,20 @@ message! {
 
 impl Message for Mode {
     fn read_fields(reader: Reader<'_>) -> Result<Self, DecodeError> {
-        read_fields!(reader, "run mode", { 1 => kind, 2 => state, 3 => reason, 4 => by_system });
+        read_fields!(reader, "run mode", { 1 => kind, 2 => state, 3 => text, 4 => by_system, 5 => facts });
+        let facts: Option<Box<Reason>> = facts;
+        let reason = || facts.unwrap_or_else(|| Box::new(Reason::Text(text)));
         Ok(match (kind, state) {
             (1_u32, ResumeState::Scheduled { at }) => Self::Scheduled { at },
             (2, ResumeState::Live) => Self::Live,
             (3, ResumeState::Undoing { end }) => Self::Undoing { end },
             (4, resume_state) => Self::Paused {
-                reason,
+                reason: reason(),
                 by_system,
                 resume_state,
             },
             (5, resume_state) => Self::Quarantined {
-                evidence: reason,
+                evidence: reason(),
                 resume_state,
             },
             // The state may contain an output or an error, and logs must not.
@@ -503,18 +506,19 @@ impl Message for Mode {
                 resume_state.write_fields(out);
             }
         });
-        match self {
-            Self::Scheduled { .. } | Self::Live | Self::Undoing { .. } => {}
+        let (reason, by_system) = match self {
+            Self::Scheduled { .. } | Self::Live | Self::Undoing { .. } => return,
             Self::Paused {
                 reason, by_system, ..
-            } => {
-                out.field(3, reason);
-                out.field(4, by_system);
-            }
-            Self::Quarantined { evidence, .. } => {
-                out.field(3, evidence);
-                out.field(4, &true);
-            }
+            } => (reason, by_system),
+            Self::Quarantined { evidence, .. } => (evidence, &true),
+        };
+        if let Reason::Text(text) = &**reason {
+            out.field(3, text);
+            out.field(4, by_system);
+        } else {
+            out.field(4, by_system);
+            out.field(5, reason);
         }
     }
 }

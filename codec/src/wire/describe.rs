@@ -147,8 +147,8 @@ fn live_run<R: ReadRows + ?Sized>(rows: &R, run: &Run) -> Result<v1::RunDescript
     };
     let worker = session.map(|session| session.worker.to_string());
     let reason = match &run.mode {
-        Mode::Quarantined { evidence, .. } => explain::quarantine_reason(evidence),
-        Mode::Paused { reason, .. } => explain::pause_reason(run, reason),
+        Mode::Quarantined { evidence, .. } => evidence.facts().for_people(),
+        Mode::Paused { .. } => explain::pause_reason(run),
         Mode::Undoing {
             end: End::Cancelled(reason),
         } => reason.clone(),

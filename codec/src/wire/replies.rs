@@ -156,7 +156,11 @@ pub fn journal_row_to_wire(group: u32, row: &JournalRow, payloads: bool) -> v1::
             .iter()
             .map(|operation| operation_to_wire(operation, payloads))
             .collect(),
-        note: row.note.clone().unwrap_or_default(),
+        note: row
+            .note
+            .as_ref()
+            .map(ToString::to_string)
+            .unwrap_or_default(),
         cancel: row.cancel.as_ref().map(|reason| v1::Failure {
             code: "CANCELLED".to_owned(),
             message: reason.clone(),

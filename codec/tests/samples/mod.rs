@@ -20,6 +20,7 @@ mod partitions;
 mod payloads;
 mod races;
 mod random;
+mod reasons;
 mod requests_and_streams;
 mod row_names;
 mod rows;
@@ -38,6 +39,7 @@ use holdfast_scheduler::{entry::*, ids::*, time::Millis, values::attribute::Attr
 pub use commands::entries;
 pub use log_names::{LOG_NAMES, log_names};
 pub use random::Choices;
+pub use reasons::{notes, reasons};
 pub use row_names::{ROW_NAMES, row_names};
 pub use rows::rows;
 

@@ -240,6 +240,7 @@ pub fn rows() -> Vec<(Key, Row)> {
     rows.extend(super::second_tries::rows());
     rows.extend(super::limit_sources::rows());
     rows.extend(super::builds::rows());
+    rows.extend(super::reasons::rows());
     rows
 }
 

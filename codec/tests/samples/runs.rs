@@ -9,7 +9,9 @@ use holdfast_scheduler::{
     time::{Millis, Timestamp},
     values::{
         attribute::Attributes,
+        note::Note,
         outgoing::FailureOrigin,
+        reason::Reason,
         request::OpenRequests,
         run::{
             CachedWorkflow, Children, Driver, DriverFields, DriverLease, FinishedRun,
@@ -196,7 +198,7 @@ pub(super) fn journal(delivery: Option<DeliveryNo>) -> JournalRow {
             Vec::new()
         },
         cancel: delivery.map(|_| "changed my mind".into()),
-        note: delivery.map(|_| "resumed".into()),
+        note: delivery.map(|_| Box::new(Note::Text("resumed".into()))),
     }
 }
 
@@ -318,12 +320,12 @@ pub(super) fn modes() -> Vec<Mode> {
         ResumeState::Undoing { end },
     ] {
         modes.push(Mode::Paused {
-            reason: reason.clone(),
+            reason: Box::new(Reason::Text(reason.clone())),
             by_system: resume_state == ResumeState::Live,
             resume_state: resume_state.clone(),
         });
         modes.push(Mode::Quarantined {
-            evidence: evidence.clone(),
+            evidence: Box::new(Reason::Text(evidence.clone())),
             resume_state,
         });
     }

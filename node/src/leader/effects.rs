@@ -109,18 +109,16 @@ impl LeaderTask {
             let id = run.id.to_string();
             let (notice, workers_max) = match &run.mode {
                 Mode::Quarantined { evidence, .. } if !run.worker_failures.suspects.is_empty() => {
-                    let reason = evidence.clone();
+                    let reason = evidence.to_string();
                     (
                         Message::Quarantined(v1::Quarantined { run: id, reason }),
                         usize::MAX,
                     )
                 }
                 Mode::Paused {
-                    reason,
-                    by_system: true,
-                    ..
+                    by_system: true, ..
                 } => {
-                    let reason = explain::pause_reason(&run, reason);
+                    let reason = explain::pause_reason(&run);
                     (Message::Paused(v1::Paused { run: id, reason }), 1)
                 }
                 _ => return Ok(None),

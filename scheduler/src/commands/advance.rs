@@ -49,6 +49,7 @@ use crate::{
     reply::{AdvanceOutcome, Advanced, End, JournalRow, Outcome, Rejected, Reply},
     rows::{Fault, Key, Row, Rows, TypedRows},
     time::Timestamp,
+    values::reason::{Divergence, Reason},
     values::{
         run::{DriverLease, LastAdvance, Mode, Run},
         step::truncated,
@@ -161,7 +162,7 @@ struct Changes {
     /// What an entity has committed.
     state: Option<StateChange>,
     /// Why an entity is held instead of refusing its request.
-    quarantine: Option<String>,
+    quarantine: Option<Box<Reason>>,
 }
 
 impl Changes {
@@ -269,7 +270,7 @@ fn record_changes<R: Rows>(
         record_workflow_failure(context, run, failure, advance)?;
     }
     if let Some(reason) = &changes.quarantine {
-        run.quarantine(reason.clone());
+        run.quarantine(Reason::clone(reason));
     }
     pause_if_journal_is_full(run, context.level);
     if changes.end.is_none() {
@@ -391,44 +392,39 @@ fn record_workflow_failure<R: Rows>(
 ) -> Result<(), Fault> {
     match failure {
         WorkflowFailure::Diverged { got, .. } if run.is_between_requests() => {
-            let evidence = format!(
-                "replay diverged: the stored state does not fit {}",
-                truncated(got)
-            );
-            diverged_runs::record_refusal(context, run, evidence)?;
+            let got = truncated(got);
+            diverged_runs::record_refusal(context, run, Divergence::State { got })?;
         }
         WorkflowFailure::Diverged { key, expected, got } => {
-            let (expected, got) = (truncated(expected), truncated(got));
-            let evidence = format!(
-                "replay diverged at {key}: the journal has {expected}, the code asked for {got}"
-            );
-            diverged_runs::record_refusal(context, run, evidence)?;
+            let divergence = Divergence::Operation {
+                key: key.to_string(),
+                expected: truncated(expected),
+                got: truncated(got),
+            };
+            diverged_runs::record_refusal(context, run, divergence)?;
         }
         WorkflowFailure::Panicked(text)
             if advance.has_had_effect && context.level >= levels::EFFECT_QUARANTINES_AT_ONCE =>
         {
-            run.quarantine(format!(
-                "its function may have had an effect outside of a step: {}",
-                truncated(text)
-            ));
+            let error = truncated(text);
+            run.quarantine(Reason::EffectOutsideOfStep { error });
         }
         WorkflowFailure::Panicked(text) => {
-            let panics = run.worker_failures.count_panic();
-            if panics >= PANICS_IN_A_ROW_MAX {
-                let text = truncated(text);
-                run.quarantine(format!("its function panicked {panics} times: {text}"));
+            let (times, error) = (run.worker_failures.count_panic(), truncated(text));
+            if times >= PANICS_IN_A_ROW_MAX {
+                run.quarantine(Reason::Panicked { times, error });
             } else if let Mode::Paused {
                 reason,
                 by_system: true,
                 ..
             } = &mut run.mode
                 && !advance.results.is_empty()
+                && !matches!(**reason, Reason::PanickedBeside { .. })
                 && context.level >= levels::SECOND_TRIES
             {
                 // A panic stops the steps beside it, and one that is at most once then pauses the run, after each resume.
-                *reason = truncated(&format!(
-                    "its function has panicked, and {reason}; the panic: {text}"
-                ));
+                let pause = reason.clone();
+                **reason = Reason::PanickedBeside { pause, error };
             }
         }
     }
@@ -442,23 +438,22 @@ fn pause_if_journal_is_full(run: &mut Run, level: FeatureLevel) {
         run.journal.next_seq.0 - run.first_replayed_row().0,
         run.journal.bytes,
     );
-    let size = if rows - run.journal.folded.rows_at_pause >= bounds::JOURNAL_ROWS_MAX {
-        format!("{rows} rows")
+    let reason = if rows - run.journal.folded.rows_at_pause >= bounds::JOURNAL_ROWS_MAX {
+        Reason::TooManyRows { rows }
     } else if bytes - run.journal.folded.bytes_at_pause >= bounds::JOURNAL_BYTES_MAX {
-        format!("{} MiB", bytes >> 20)
+        Reason::TooManyBytes {
+            mebibytes: bytes >> 20,
+        }
     } else {
         return;
     };
     if !run.is_live() {
         return;
     }
-    let advice = if level >= levels::RESUME_EXTENDS_JOURNAL {
+    if level >= levels::RESUME_EXTENDS_JOURNAL {
         run.journal.note_pause_for_size(rows);
-        "resume the run to allow as much again, and fold the journal in long loops"
-    } else {
-        "split the work into several runs"
-    };
-    run.pause_by_system(format!("its journal has {size}; {advice}"));
+    }
+    run.pause_by_system(reason);
 }
 
 /// Whether the driver has local steps in progress, which only it can report.
@@ -495,7 +490,7 @@ fn suspend(run: &mut Run, now: Timestamp) {
         run.wake(now);
     }
     if run.wake_source().is_none() {
-        run.pause_by_system("its function awaits nothing that could wake it".to_owned());
+        run.pause_by_system(Reason::AwaitsNothing);
     }
 }
 

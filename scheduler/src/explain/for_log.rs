@@ -7,6 +7,7 @@ use crate::{
     ids::{OperationNo, RunId},
     rows::{Fault, Key, KeyRange, ReadRows, Row, TypedRows},
     time::Timestamp,
+    values::reason::Reason,
     values::run::{Mode, Run},
 };
 
@@ -48,8 +49,11 @@ fn without_texts(mut row: Row) -> Row {
 
 fn remove_texts(run: &mut Run) {
     match &mut run.mode {
-        Mode::Paused { reason: text, .. } | Mode::Quarantined { evidence: text, .. } => {
-            text.clear();
+        Mode::Paused { reason, .. }
+        | Mode::Quarantined {
+            evidence: reason, ..
+        } => {
+            **reason = Reason::Text(String::new());
         }
         Mode::Scheduled { .. } | Mode::Live | Mode::Undoing { .. } => {}
     }

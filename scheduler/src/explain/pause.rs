@@ -1,13 +1,12 @@
 //! Says why a run or its workflow is paused, and names the steps and undos that wait for a person.
 
-use std::borrow::Cow;
-
 use super::{number_if, repeated, with_reason};
 use crate::{
     ids::{Name, OperationNo},
     rows::{Fault, ReadRows, TypedRows},
     shell,
     time::{Timestamp, format_span},
+    values::reason::Reason,
     values::{
         run::{Mode, Run},
         step::Attempts,
@@ -44,81 +43,51 @@ struct Stuck<'r> {
 }
 
 impl Stuck<'_> {
-    /// The stored reason with the number of the step, if the reason is about this one.
-    fn numbered(&self, stored: &str) -> Option<String> {
-        let (undo, of_step) = match stored.strip_prefix("undo stuck: ") {
-            Some(rest) => ("undo stuck: ", rest),
-            None => ("", stored),
+    fn is_named_by(&self, reason: &Reason) -> bool {
+        let is_this = |(name, error): (&Name, &str)| {
+            name == self.name && error.ends_with(&self.attempts.last_error)
         };
-        let rest = of_step.strip_prefix(self.name.as_str())?;
-        let is_name = rest.is_empty() || rest.starts_with([':', ' ']);
-        let is_about_this = is_name && rest.ends_with(&self.attempts.last_error);
-        is_about_this.then(|| format!("{undo}{}{rest}", self.label))
+        reason.stuck_step().is_some_and(is_this)
     }
 }
 
 /// The reason for a pause as people read it. Several steps may have the same name, and people may have decided about
 /// the one in the stored reason, so this names a step that is stuck now, with its number.
-pub fn pause_reason(run: &Run, stored: &str) -> String {
-    let is_about_run = stored.starts_with("its "); // "its journal has …": no step has such a name
-    let stuck = stuck(run);
-    let reason = match stuck.first().filter(|_| !is_about_run) {
-        None => stored.to_owned(),
-        Some(first) => match stuck.iter().find_map(|stuck| stuck.numbered(stored)) {
-            Some(reason) => reason,
-            None => with_reason(
-                format!("{} is stuck", first.label),
-                &first.attempts.last_error,
-            ),
-        },
+pub fn pause_reason(run: &Run) -> String {
+    let Mode::Paused { reason: stored, .. } = &run.mode else {
+        return String::new();
     };
-    // Below level `ONE_ATTEMPT_IN_SINGULAR`, "1 attempts" is stored. The error at the end may be empty.
-    let reason = reason.replacen(
-        " gave up after 1 attempts: ",
-        " gave up after 1 attempt: ",
-        1,
-    );
-    let reason = without_panic(reason.trim_end_matches([':', ' ']));
+    let of_system = run.reason_of_system();
+    let reason = of_system.as_deref().unwrap_or(stored);
+    let stuck = stuck(run);
+    let words = if let Some(named) = stuck.iter().find(|stuck| stuck.is_named_by(reason)) {
+        reason.with_label(&named.label)
+    } else if reason.is_about_whole_run() {
+        stored.for_people() // the advice of an old sentence fits its level
+    } else if let Some(first) = stuck.first() {
+        with_reason(
+            format!("{} is stuck", first.label),
+            &first.attempts.last_error,
+        )
+    } else {
+        reason.for_people()
+    };
+    let words = words.trim_end_matches([':', ' ']); // the error at the end may be empty
     match stuck.len() {
-        0 | 1 => reason.into_owned(),
-        2 => format!("{reason} (1 more is stuck)"),
-        all => format!("{reason} ({} more are stuck)", all - 1),
+        0 | 1 => words.to_owned(),
+        2 => format!("{words} (1 more is stuck)"),
+        all => format!("{words} ({} more are stuck)", all - 1),
     }
 }
 
 /// People often expect that a step fails after its last attempt.
 pub(super) fn advice_on_policy(run: &Run) -> Option<String> {
-    let Mode::Paused {
-        reason,
-        by_system: true,
-        ..
-    } = &run.mode
-    else {
-        return None;
+    let has_given_up = match &*run.reason_of_system()? {
+        Reason::PanickedBeside { pause, .. } => matches!(**pause, Reason::GaveUp { .. }),
+        reason => matches!(reason, Reason::GaveUp { .. }),
     };
     let advice = "to let the workflow catch such a failure, give the step a retry policy that ends with \"fail\"";
-    let (cause, _) = reason.split_once(':')?;
-    cause.contains(" gave up after ").then(|| advice.to_owned())
-}
-
-/// Every failure of a workflow function is stored as a panic, which Python and TypeScript do not have. The workers of
-/// these languages write "failed after" where those of Rust write "panicked after".
-pub fn without_panic(stored: &str) -> Cow<'_, str> {
-    let is_of_guest = stored.starts_with("its function ")
-        && stored.contains(" failed after ")
-        && !stored.contains(" panicked after ");
-    if !is_of_guest {
-        return Cow::Borrowed(stored);
-    }
-    let reworded = stored
-        .replacen("its function panicked ", "its function failed ", 1)
-        .replacen(
-            "its function has panicked, ",
-            "its function has failed, ",
-            1,
-        )
-        .replacen("; the panic: ", "; the error: ", 1);
-    Cow::Owned(reworded)
+    has_given_up.then(|| advice.to_owned())
 }
 
 fn stuck(run: &Run) -> Vec<Stuck<'_>> {

@@ -16,6 +16,7 @@ use crate::{
     memory_indexes::MemoryIndexes,
     reply::{JournalRow, Reply, Status},
     rows::{Fault, ReadRows, Rows, TypedRows},
+    values::note::Note,
     views::{self, Filter},
 };
 
@@ -103,7 +104,10 @@ pub fn pause<R: Rows>(
         };
         context.with_run_savepoint(&listed.run, |context| {
             let mut run = (*run).clone();
-            context.deliver(&mut run, Delivery::note(format!("paused: {reason}")));
+            let note = Note::Paused {
+                reason: reason.clone(),
+            };
+            context.deliver(&mut run, Delivery::note(note));
             run.pause_by_person(reason.clone());
             store_or_finish(context, run)?;
             Ok(Reply::Done)

@@ -88,9 +88,9 @@ impl Cause {
             AnyRun::Live(run) => match &run.mode {
                 Mode::Paused { reason, .. } => {
                     let held = run.failing().position(|(_, attempts)| attempts.is_held());
-                    (held.and_then(|nth| errors.nth(nth)), reason.clone())
+                    (held.and_then(|nth| errors.nth(nth)), reason.to_string())
                 }
-                Mode::Quarantined { evidence, .. } => (None, evidence.clone()),
+                Mode::Quarantined { evidence, .. } => (None, evidence.to_string()),
                 Mode::Scheduled { .. } | Mode::Live | Mode::Undoing { .. } => (None, String::new()),
             },
         };

@@ -266,18 +266,40 @@ impl Signature {
     }
 
     /// Stored texts contain these words.
+    pub fn call_name(&self) -> CallName {
+        CallName {
+            kind: self.kind,
+            name: self.name.clone(),
+            target: self.target.clone(),
+        }
+    }
+
     pub fn describe(&self) -> String {
+        self.call_name().to_string()
+    }
+}
+
+/// What people know a call by. It has no input, because logs and notices show it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CallName {
+    pub kind: SignatureKind,
+    pub name: Name,
+    pub target: Option<RunId>,
+}
+
+impl std::fmt::Display for CallName {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let name = &self.name;
-        match (self.kind, &self.target) {
-            (SignatureKind::Step, _) => format!("step {name}"),
-            (SignatureKind::Map, _) => format!("the map over step {name}"),
-            (SignatureKind::Request | SignatureKind::Send, target) => {
+        match self.kind {
+            SignatureKind::Step => write!(f, "step {name}"),
+            SignatureKind::Map => write!(f, "the map over step {name}"),
+            SignatureKind::Request | SignatureKind::Send => {
                 let name = name.as_str().trim_start_matches("request.");
-                let target = target.as_ref().map_or("another run", RunId::as_str);
-                format!("request {name} to {target}")
+                let target = self.target.as_ref().map_or("another run", RunId::as_str);
+                write!(f, "request {name} to {target}")
             }
-            (SignatureKind::Child, _) => format!("a child run of {name}"),
-            (SignatureKind::Detached, _) => format!("a detached run of {name}"),
+            SignatureKind::Child => write!(f, "a child run of {name}"),
+            SignatureKind::Detached => write!(f, "a detached run of {name}"),
         }
     }
 }

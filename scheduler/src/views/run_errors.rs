@@ -164,7 +164,7 @@ fn errors_of_open_run(run: &Run) -> Vec<RunError> {
     }
     if let Mode::Quarantined { evidence, .. } = &run.mode {
         // Notices of trouble, which are stored, do not use this one.
-        let reason = crate::explain::without_panic(evidence);
+        let reason = evidence.facts().for_people();
         let failed = run.step_failures.function.as_ref();
         let at = failed.map_or(run.started, |failed| failed.at);
         errors.push(RunError::new(workflow, None, None, &reason, at));

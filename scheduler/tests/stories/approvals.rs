@@ -59,7 +59,10 @@ fn an_answer_by_token_reaches_the_workflow_and_keeps_its_author_and_time() {
         row.outcomes,
         [(OperationNo(0), Outcome::Done(bytes("true")))]
     );
-    assert_eq!(row.note.as_deref(), Some("approval was answered by ada"));
+    assert_eq!(
+        row.note.unwrap().to_string(),
+        "approval was answered by ada"
+    );
     assert_eq!(answers(&story, &id), [("ada".to_owned(), story.now.0)]);
 }
 

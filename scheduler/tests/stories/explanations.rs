@@ -3,6 +3,7 @@
 use holdfast_scheduler::{
     explain::{Explanation, for_log, next_try, pause_reason},
     levels,
+    values::{reason::Reason, run::Run},
 };
 
 use super::{interventions::settle, *};
@@ -210,7 +211,10 @@ fn a_single_attempt_is_no_plural_whichever_release_has_stored_it() {
         let Mode::Paused { reason, .. } = &run.mode else {
             panic!("{run:?}")
         };
-        assert_eq!(*reason, format!("charge gave up after 1 {stored}: 503"));
+        assert_eq!(
+            reason.to_string(),
+            format!("charge gave up after 1 {stored}: 503")
+        );
         let shown = "paused by the system: charge gave up after 1 attempt: 503";
         assert_eq!(story.explain(&id), shown);
     }
@@ -230,7 +234,9 @@ fn the_reason_for_a_pause_ends_without_a_colon_if_the_error_was_empty() {
         ("undo stuck: refund: ", "undo stuck: refund"),
         ("charge: 503", "charge: 503"),
     ] {
-        assert_eq!(pause_reason(&run, stored), shown);
+        let mut run = Run::clone(&run);
+        run.pause_by_system(Reason::Text(stored.to_owned()));
+        assert_eq!(pause_reason(&run), shown);
     }
 }
 

@@ -67,8 +67,8 @@ fn a_step_in_doubt_that_a_person_records_as_done_lets_the_run_continue() {
     let expected = Outcome::Done(bytes("\"receipt-9\""));
     assert_eq!(settled.outcomes, [(OperationNo(0), expected)]);
     assert_eq!(
-        settled.note.as_deref(),
-        Some("step charge was completed by ada: it stands in the bank's records")
+        settled.note.as_ref().unwrap().to_string(),
+        "step charge was completed by ada: it stands in the bank's records"
     );
     assert_eq!(story.send(command), Reply::Changed(Status::Ready));
     assert_eq!(story.journal(&id), journal, "a repeat has no effect");
@@ -267,7 +267,10 @@ fn a_stuck_undo_can_be_settled_and_another_cancel_is_refused() {
     assert_eq!(reply, Reply::Changed(Status::Cancelled));
     let journal = story.journal(&id);
     let mut notes = journal.iter().filter_map(|row| row.note.as_deref());
-    assert!(notes.any(|note| note.starts_with("step refund was completed by ada")));
+    assert!(notes.any(|note| {
+        note.to_string()
+            .starts_with("step refund was completed by ada")
+    }));
 }
 
 /// The run may end while a person finds out whether the money has moved.
@@ -383,7 +386,7 @@ fn an_answer_that_the_workflow_cannot_read_is_ignored_and_the_next_one_counts() 
         let notes: Vec<_> = story
             .journal(&id)
             .into_iter()
-            .filter_map(|row| row.note)
+            .filter_map(|row| Some(row.note?.to_string()))
             .collect();
         let note = "approval was ignored, its function cannot read it: approved is missing";
         assert!(notes.iter().any(|other| other == note), "{notes:?}");

@@ -273,7 +273,10 @@ fn the_journal_says_why_a_run_was_paused_and_resumed() {
             story.send(RunAction::Resume.command(change));
         }
         let journal = story.journal(&id);
-        let notes: Vec<String> = journal.into_iter().filter_map(|row| row.note).collect();
+        let notes: Vec<String> = journal
+            .into_iter()
+            .filter_map(|row| Some(row.note?.to_string()))
+            .collect();
         let expected = ["paused: because", resumed, "paused: because", "resumed"];
         assert_eq!(notes, expected);
     }
@@ -341,6 +344,6 @@ fn a_run_that_nothing_would_move_is_woken_by_a_repair_and_any_other_is_left_alon
     story.indexes = MemoryIndexes::rebuild(&story.rows).unwrap();
     assert_eq!(story.propose(repair()), Reply::Done);
     assert_eq!(story.status(&id), Status::Ready);
-    let note = story.journal(&id).pop().unwrap().note.unwrap();
+    let note = story.journal(&id).pop().unwrap().note.unwrap().to_string();
     assert!(note.contains("woken by the audit"), "{note}");
 }

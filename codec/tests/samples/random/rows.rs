@@ -20,6 +20,8 @@ use holdfast_scheduler::{
         limit::{Limit, Scope, ServedTurn},
         limit_waiter::{Arrival, UndoLimits},
         map::Map,
+        note::Note,
+        reason::Reason,
         request::{RequestInput, RequestNumbers, SettledRequest},
         run::{
             Answer, BufferedSignal, CachedWorkflow, Call, CallNumbers, Children, ChildrenFields,
@@ -691,18 +693,35 @@ impl Choices {
         }
     }
 
+    fn reason(&mut self) -> Box<Reason> {
+        let text = Reason::Text(self.text());
+        Box::new(self.text_or_one_of(text, crate::samples::reasons()))
+    }
+
+    fn note(&mut self) -> Box<Note> {
+        let text = Note::Text(self.text());
+        Box::new(self.text_or_one_of(text, crate::samples::notes()))
+    }
+
+    fn text_or_one_of<T>(&mut self, text: T, facts: Vec<T>) -> T {
+        facts
+            .into_iter()
+            .nth(self.below(40) as usize)
+            .unwrap_or(text)
+    }
+
     fn mode(&mut self) -> Mode {
         match self.below(5) {
             0 => Mode::Live,
             1 => Mode::Scheduled { at: self.time() },
             2 => Mode::Undoing { end: self.end() },
             3 => Mode::Paused {
-                reason: self.text(),
+                reason: self.reason(),
                 by_system: self.flag(),
                 resume_state: self.resume_state(),
             },
             _ => Mode::Quarantined {
-                evidence: self.text(),
+                evidence: self.reason(),
                 resume_state: self.resume_state(),
             },
         }
@@ -918,7 +937,7 @@ impl Choices {
             }),
             operations: self.list(Self::operation),
             cancel: self.maybe(Self::text),
-            note: self.maybe(Self::text),
+            note: self.maybe(Self::note),
         }
     }
 

@@ -60,7 +60,7 @@ pub(super) fn accept<R: Rows>(
         let unwritten = &changes.accepted_operations;
         if let Some(reason) = entities::lasting::reason_to_hold(context, run, operation, unwritten)?
         {
-            changes.quarantine = Some(reason);
+            changes.quarantine = Some(Box::new(reason));
             break;
         }
         if !run.tries.is_second {

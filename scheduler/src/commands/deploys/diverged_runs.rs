@@ -12,21 +12,20 @@ use crate::{
     levels,
     reply::{Reply, Status},
     rows::{Fault, ReadRows, Rows, TypedRows},
+    values::note::Note,
+    values::reason::{Divergence, Reason},
     values::run::{REFUSALS_MAX, Run},
     views,
 };
-
-/// The reason of a quarantine if the journal does not have the difference any more.
-const DIVERGED: &str = "replay diverged: the code of no connected worker fits the journal";
 
 /// Records that the code of the driver does not fit the journal. The run is quarantined unless another worker is connected
 /// that has not tried it yet, for example because the others were upgraded already.
 pub fn record_refusal<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    difference: String,
+    difference: Divergence,
 ) -> Result<(), Fault> {
-    let row = context.append_journal(run, |row| row.note = Some(difference.clone()));
+    let row = context.append_note(run, Note::Diverged(difference.clone()));
     if context.level >= levels::REFUSED_RUNS_QUARANTINED {
         run.worker_failures.note_divergence(row.seq);
     }
@@ -62,8 +61,11 @@ pub fn quarantine_if_refused<R: Rows>(
         Some(seq) => context.journal_row(&run.id, run.generation, seq)?,
         None => None,
     };
-    let difference = row.and_then(|row| row.note.clone());
-    quarantine(run, difference.unwrap_or_else(|| DIVERGED.to_owned()));
+    let note = row.as_ref().and_then(|row| row.note.as_ref());
+    match note.map(|note| note.facts().into_owned()) {
+        Some(Note::Diverged(difference)) => quarantine(run, difference),
+        _ => quarantine(run, Divergence::Forgotten),
+    }
     Ok(true)
 }
 
@@ -115,7 +117,7 @@ pub fn resume_for<R: Rows>(
             if context.level < levels::SUSPECTS_OUTLAST_NEW_CODE {
                 failures.forget_suspects();
             }
-            resume_run(context, &mut run, "another worker has connected")?;
+            resume_run(context, &mut run, Note::ResumedForNewWorker)?;
             run.worker_failures = failures; // otherwise the run could kill one fitting worker after the other
             store_or_finish(context, run)?;
         }
@@ -124,9 +126,9 @@ pub fn resume_for<R: Rows>(
 }
 
 /// The run keeps its refusals, so that it resumes by itself for another worker.
-fn quarantine(run: &mut Run, evidence: String) {
+fn quarantine(run: &mut Run, difference: Divergence) {
     let failures = run.worker_failures.clone();
-    run.quarantine(evidence);
+    run.quarantine(Reason::Diverged(difference));
     run.worker_failures = failures;
 }
 

@@ -11,6 +11,7 @@ use crate::{
     levels,
     reply::{Rejected, Reply},
     rows::{Fault, Rows, TypedRows},
+    values::note::Note,
     values::run::{Run, VersionRow},
 };
 
@@ -70,11 +71,8 @@ fn move_now<R: Rows>(
         run.journal.accept_other_outcomes();
     }
     run.journal.note_checked_state(); // the replay has checked it
-    let accepted = option.map_or(String::new(), |option| format!(", {}", option.words()));
-    let note = format!(
-        "moved from v{} to v{}{accepted}",
-        run.version, version.version
-    );
+    let (from, to) = (run.version, version.version);
+    let note = Note::Moved { from, to, option };
     pin(context, run, version, note);
     if context.level >= levels::RECEIVES_FOLLOW_CODE && run.is_live() && run.is_receiving() {
         run.wake(context.now); // the new code may receive other requests
@@ -87,7 +85,7 @@ pub fn pin<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
     version: &VersionRow,
-    note: String,
+    note: Note,
 ) {
     run.version = version.version;
     run.queue = version.queue.clone();
@@ -95,7 +93,7 @@ pub fn pin<R: Rows>(
     if context.level >= levels::MOVE_FORGETS_REFUSALS {
         run.worker_failures.forget_refusals(); // the same workers may have other code for this version
     }
-    context.append_journal(run, |row| row.note = Some(note));
+    context.append_note(run, note);
     check_limits_again(context, run); // the other version may have the workers that its steps lacked
 }
 

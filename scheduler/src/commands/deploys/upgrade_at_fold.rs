@@ -8,6 +8,7 @@ use crate::{
     entry::{Advance, Warning},
     levels,
     rows::{Fault, Rows, TypedRows},
+    values::note::Note,
     values::run::Run,
 };
 
@@ -47,10 +48,8 @@ pub fn upgrade<R: Rows>(
         run.journal.plan_move(Some(version.version));
         return Ok(());
     }
-    let note = format!(
-        "moved from v{} to v{} at its fold",
-        run.version, version.version
-    );
+    let (from, to) = (run.version, version.version);
+    let note = Note::MovedAtFold { from, to };
     pin(context, run, &version, note);
     run.journal.guard_state();
     entities::versions::hand_over(context, run, &version, state)

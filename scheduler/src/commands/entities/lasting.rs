@@ -12,6 +12,7 @@ use crate::{
     levels,
     reply::{End, Outcome},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows, TypedRows},
+    values::reason::Reason,
     values::{
         dead_letter::is_mistake,
         outgoing::{FailureOrigin, UNANSWERED},
@@ -22,7 +23,6 @@ use crate::{
 };
 
 const NAMED_MAX: usize = 8;
-const OWN_MISTAKE: &str = "its handler has made a mistake";
 
 enum Lasting {
     /// It may only have read something.
@@ -195,7 +195,7 @@ pub fn reason_to_hold<R: Rows>(
     run: &mut Run,
     operation: &Operation,
     unwritten: &[Operation],
-) -> Result<Option<String>, Fault> {
+) -> Result<Option<Reason>, Fault> {
     if let OperationKind::Commit(commit) = &operation.kind {
         return reason_to_hold_again(context, run, commit);
     }
@@ -228,16 +228,14 @@ pub fn reason_to_hold<R: Rows>(
             Lasting::Effect(_) | Lasting::Child(_) | Lasting::Detached(_) => true,
         };
     }
-    let what = match mistake.filter(|_| has_effect) {
-        None => return Ok(None),
-        Some(Mistake::Own) => OWN_MISTAKE,
-        Some(Mistake::Passed) => {
-            let (code, message) = (code.clone(), truncated(message));
-            run.tries.hold_for(End::Failed { code, message });
-            "its handler has met the mistake of another run"
-        }
+    let Some(mistake) = mistake.filter(|_| has_effect) else {
+        return Ok(None);
     };
-    Ok(Some(reason(what, code, message)))
+    if mistake == Mistake::Passed {
+        let (code, message) = (code.clone(), truncated(message));
+        run.tries.hold_for(End::Failed { code, message });
+    }
+    Ok(Some(reason(mistake, code, message)))
 }
 
 /// A handler that begins again after a quarantine may make a mistake before its first operation. Its refusal is then a part of
@@ -246,7 +244,7 @@ fn reason_to_hold_again<R: Rows>(
     context: &ApplyContext<'_, R>,
     run: &Run,
     commit: &Commit,
-) -> Result<Option<String>, Fault> {
+) -> Result<Option<Reason>, Fault> {
     let mut open = run.open_requests.list.iter();
     let Some(resumed) = open.find(|request| request.which_try == WhichTry::Resumed) else {
         return Ok(None);
@@ -256,14 +254,16 @@ fn reason_to_hold_again<R: Rows>(
             && is_mistake(code)
             && open_number(context, run, &request.id)? == Some(resumed.number)
         {
-            return Ok(Some(reason(OWN_MISTAKE, code, message)));
+            return Ok(Some(reason(Mistake::Own, code, message)));
         }
     }
     Ok(None)
 }
 
-fn reason(what: &str, code: &str, message: &str) -> String {
-    truncated(&format!(
-        "{what} after a step that no undo takes back: [{code}] {message}"
-    ))
+fn reason(mistake: Mistake, code: &str, message: &str) -> Reason {
+    Reason::Mistake {
+        is_own: mistake == Mistake::Own,
+        code: truncated(code),
+        message: truncated(message),
+    }
 }

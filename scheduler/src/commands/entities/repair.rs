@@ -17,6 +17,7 @@ use crate::{
     large_payload,
     reply::{End, Rejected, Reply},
     rows::{Fault, Rows},
+    values::note::Note,
     values::{
         run::{Mode, Run},
         step::truncated,
@@ -75,8 +76,8 @@ fn replace_state<R: Rows>(
     if let Some(rejected) = store_part::find_incomplete(context, &run.id, PayloadId::parse(new))? {
         return Ok(rejected.into());
     }
-    let note = format!("the state was replaced: {reason}");
-    context.append_journal(&mut run, |row| row.note = Some(note));
+    let reason = reason.to_owned();
+    context.append_note(&mut run, Note::StateReplaced { reason });
     entity_of(&mut run).layout.clear();
     state::change(context, &mut run, &StateChange::Whole(new.clone()))?;
     continue_repaired(context, run)

@@ -28,6 +28,7 @@ use crate::{
     levels,
     reply::{Reply, StepGrant},
     rows::{Fault, Rows, TypedRows},
+    values::reason::Reason,
     values::{
         limit_waiter::UndoLimits,
         run::{KeySource, Run},
@@ -125,10 +126,8 @@ fn choose_version<R: Rows>(
     };
     let run = Arc::make_mut(run);
     if version.entity.is_some() && run.collects_notices() {
-        run.pause_by_system(format!(
-            "{} is an entity, which cannot get notices; deploy a version with a workflow function, and resume this run",
-            run.workflow
-        ));
+        let workflow = run.workflow.clone();
+        run.pause_by_system(Reason::EntityGetsNotices { workflow });
         return Ok(true);
     }
     run.version = version.version;

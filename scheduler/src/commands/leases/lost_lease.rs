@@ -23,15 +23,13 @@ use crate::{
     reply::Outcome,
     rows::{Fault, Rows},
     values::ended_operations::OUTCOME_UNKNOWN,
+    values::reason::Reason,
     values::{
         retry_policy::GiveUp,
         run::{LOSSES_BEFORE_QUARANTINE, Run},
         step::{AfterLostLease, Phase, Step, StepLease, truncated},
     },
 };
-
-/// Stored with the reason of a quarantine, between the number of the workers and their names.
-pub const LOST_WORKERS: &str = "workers died or sent no heartbeats while they had it";
 
 /// Ends the lease on a step that may have begun. Its certainty decides what follows.
 pub fn lose_step_lease<R: Rows>(
@@ -181,18 +179,7 @@ pub fn record_lost_worker<R: Rows>(
 ) {
     run.worker_failures.suspect(process);
     if run.worker_failures.suspects.len() >= LOSSES_BEFORE_QUARANTINE {
-        let lost: Vec<&str> = run
-            .worker_failures
-            .suspects
-            .iter()
-            .map(ProcessId::as_str)
-            .collect();
-        let (count, lost) = (lost.len(), lost.join(", "));
-        let evidence = if context.level >= levels::LOST_WORKERS_REWORDED {
-            format!("{count} {LOST_WORKERS}: {lost}")
-        } else {
-            format!("its worker died {count} times: {lost}")
-        };
-        context.quarantine(run, evidence);
+        let processes = run.worker_failures.suspects.clone();
+        context.quarantine(run, Reason::LostWorkers { processes });
     }
 }

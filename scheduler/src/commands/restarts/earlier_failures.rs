@@ -9,15 +9,13 @@ use crate::{
     reply::{End, JournalRow},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows},
     time::Timestamp,
+    values::note::Note,
     values::{
         run::{FinishedRun, KeptOperations, Run},
         step::truncated,
     },
     views::AnyRun,
 };
-
-/// Begins each of these notes, and no other one.
-const NOTE: &str = "generation ";
 
 /// Appends notes about the first failure of a run, and about that of the generation before this one. The new journal
 /// begins with `copied_rows` rows of the earlier one.
@@ -36,21 +34,24 @@ pub fn note<R: Rows>(
         earlier.kept_operations(),
     )?;
     let first = first.filter(|row| row.seq >= copied_rows);
-    let first = first.and_then(|row| row.note.clone());
+    let first = first.and_then(|row| row.note.as_deref().cloned());
     for note in first.into_iter().chain(describe_failure(earlier)) {
-        context.append_journal(run, |row| row.note = Some(note));
+        context.append_note(run, note);
     }
     Ok(())
 }
 
-fn describe_failure(run: &FinishedRun) -> Option<String> {
-    let failure = match &run.end {
-        End::Failed { code, message } => format!("failed [{code}]: {message}"),
-        End::TimedOut(_) => "timed out".to_owned(),
-        End::Completed(_) | End::Cancelled(_) | End::Terminated { .. } => return None,
-    };
-    let generation = run.generation.0;
-    Some(truncated(&format!("{NOTE}{generation} had {failure}")))
+fn describe_failure(run: &FinishedRun) -> Option<Note> {
+    let generation = run.generation;
+    match &run.end {
+        End::Failed { code, message } => Some(Note::EarlierFailure {
+            generation,
+            code: truncated(code),
+            message: truncated(message),
+        }),
+        End::TimedOut(_) => Some(Note::EarlierTimeout { generation }),
+        End::Completed(_) | End::Cancelled(_) | End::Terminated { .. } => None,
+    }
 }
 
 /// The first failure of a run that was restarted since.
@@ -69,16 +70,16 @@ pub fn first_failure<R: ReadRows + ?Sized>(
         AnyRun::Live(run) => first_note(rows, (&run.id, run.generation), &run.inherited.kept)?,
         AnyRun::Final(run) => first_note(rows, (&run.id, run.generation), run.kept_operations())?,
     };
-    Ok(row.and_then(|row| {
-        // Stored texts never change their form.
-        let (_, failure) = row.note.as_ref()?.split_once(" had failed [")?;
-        let (code, message) = failure.split_once("]: ")?;
-        Some(FirstFailure {
-            code: code.to_owned(),
-            message: message.to_owned(),
-            restarted: row.at,
-        })
-    }))
+    Ok(
+        row.and_then(|row| match row.note.as_ref()?.facts().into_owned() {
+            Note::EarlierFailure { code, message, .. } => Some(FirstFailure {
+                code,
+                message,
+                restarted: row.at,
+            }),
+            _ => None,
+        }),
+    )
 }
 
 /// The row with the first of these notes in the journal of a run. All of them come before the operations that it has not
@@ -97,7 +98,11 @@ fn first_note<R: ReadRows + ?Sized>(
     let journal = KeyRange::starting_at(first, PrefixDepth::Two);
     rows.scan(&journal, &mut |_, row| {
         let Row::Journal(row) = row else { return false };
-        let is_note = row.note.as_ref().is_some_and(|note| note.starts_with(NOTE));
+        let note = row.note.as_ref().map(|note| note.facts());
+        let is_note = matches!(
+            note.as_deref(),
+            Some(Note::EarlierFailure { .. } | Note::EarlierTimeout { .. })
+        );
         found = is_note.then(|| Arc::clone(&row));
         let mut operations = row.operations.iter();
         found.is_none() && operations.all(|operation| operation.number < first_new)

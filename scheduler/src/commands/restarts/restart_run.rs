@@ -31,6 +31,7 @@ use crate::{
     reply::{JournalRow, Outcome, Rejected, Reply},
     rows::{Fault, Key, Row, Rows, TypedRows},
     serial_queue,
+    values::note::Note,
     values::{
         child::ParentRun,
         run::{
@@ -191,19 +192,19 @@ fn keep_steps<R: Rows>(
         context.append_journal(run, |row| row.items = Some(items));
     }
     let mut note = Some(match repair {
-        None => format!("restarted from entry {next}, with the results before it"),
+        None => Note::Restarted { from: next },
         Some(repair) => {
             let kept = with_new_keys(&run.inherited.kept, &repair.refused_items, run.generation);
             run.inherited = Inherited::new(kept, repair.unanswered);
             run.maps = repair.maps;
-            "restarted from what had failed, with the results that do not follow from it".to_owned()
+            Note::RestartedFromFailures
         }
     });
     let mut late_rows = BTreeMap::new();
     for outcomes in large_payload::split_outcomes(results) {
         let row = context.append_journal(run, |row| {
             row.outcomes = outcomes;
-            row.note = note.take();
+            row.note = note.take().map(Box::new);
         });
         late_rows.extend(
             row.outcomes

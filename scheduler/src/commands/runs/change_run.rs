@@ -35,6 +35,7 @@ use crate::{
     levels,
     reply::{End, Rejected, Reply},
     rows::{Fault, Rows, TypedRows},
+    values::note::Note,
     values::{
         run::{Mode, Run},
         step::{Attempts, PendingUndo, truncated},
@@ -254,7 +255,10 @@ fn pause<R: Rows>(
             return store(context, run);
         }
         let reason = truncated(&command.reason);
-        context.deliver(&mut run, Delivery::note(format!("paused: {reason}")));
+        let note = Note::Paused {
+            reason: reason.clone(),
+        };
+        context.deliver(&mut run, Delivery::note(note));
         run.pause_by_person(reason);
         if run.local_steps_in_flight() == 0 {
             lose_driver_lease(context, &mut run, "the run was paused")?;
@@ -286,23 +290,18 @@ fn resume<R: Rows>(
                 Err(why) => return Ok(entities::repair::not_now(&run, &why)),
             }
         }
-        resume_run(context, &mut run, &command.reason)?;
+        resume_run(context, &mut run, Note::resumed(&command.reason))?;
         store(context, run)
     })
 }
 
 /// Continues a run and retries everything in it that waited for a person, with a fresh retry
-/// policy. The reason may be empty.
+/// policy.
 pub fn resume_run<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    reason: &str,
+    note: Note,
 ) -> Result<(), Fault> {
-    let note = if reason.trim().is_empty() || context.level < levels::RESUME_REASON_IN_JOURNAL {
-        "resumed".to_owned()
-    } else {
-        format!("resumed: {}", truncated(reason))
-    };
     context.deliver(run, Delivery::note(note));
     run.resume(context.now);
     run.tries.forget_unmatched(); // it pauses again if the call still has no match

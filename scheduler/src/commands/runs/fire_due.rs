@@ -30,6 +30,7 @@ use crate::{
     serial_queue,
     time::Timestamp,
     trouble,
+    values::note::Note,
     values::run::{Mode, OpenKind, Run},
 };
 
@@ -134,7 +135,7 @@ fn time_out_run<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run) -> Re
     } else {
         String::new()
     };
-    let note = Delivery::note("the run's own time ran out");
+    let note = Delivery::note(Note::TimedOut);
     if context.level >= levels::TIMEOUT_CANCELS_FUNCTION {
         let why = "the run timed out";
         let cancel = Some(why.to_owned());

@@ -13,6 +13,7 @@ use crate::{
     ids::{PayloadId, Seq, Token},
     large_payload,
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows, TypedRows},
+    values::reason::Reason,
     values::run::{OpenKind, Run},
 };
 
@@ -91,9 +92,7 @@ fn keep_answered<R: Rows>(
 fn quarantine_idle_loop(run: &mut Run) {
     let folds = run.journal.folded.idle_folds;
     if folds >= bounds::IDLE_FOLDS_MAX {
-        run.quarantine(format!(
-            "its function has folded {folds} times in a row and awaited nothing in between; let each round await an operation"
-        ));
+        run.quarantine(Reason::IdleFolds { folds });
     }
 }
 

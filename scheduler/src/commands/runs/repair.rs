@@ -9,6 +9,7 @@ use crate::{
     journal::Delivery,
     reply::Reply,
     rows::{Fault, Rows, TypedRows},
+    values::note::Note,
 };
 
 pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, id: &RunId) -> Result<Reply, Fault> {
@@ -17,8 +18,7 @@ pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, id: &RunId) -> Result<R
         return Ok(Reply::NothingToDo);
     };
     let mut run = Arc::unwrap_or_clone(run);
-    let note = "nothing would have moved this run; woken by the audit";
-    context.deliver(&mut run, Delivery::note(note));
+    context.deliver(&mut run, Delivery::note(Note::WokenByAudit));
     run.wake(context.now);
     store_or_finish(context, run)?;
     Ok(Reply::Done)

@@ -7,6 +7,7 @@ use crate::{
     apply_context::ApplyContext,
     entry::Choice,
     rows::{Fault, Rows},
+    values::note::Note,
     values::{
         leftover::{Inheritance, Leftover, Signature},
         run::Run,
@@ -18,7 +19,7 @@ pub fn apply<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &Run,
     choice: Choice,
-) -> Result<Result<String, String>, Fault> {
+) -> Result<Result<Note, String>, Fault> {
     let Some(call) = run.tries.unmatched.as_deref() else {
         return Ok(Err(
             "it is not paused for a call that may repeat a leftover; resume it without a choice"
@@ -36,7 +37,7 @@ pub fn apply<R: Rows>(
             context.delete(tried.key(&Leftover::any_name(), *number));
         }
         tried.put(context, 0, Leftover::nothing(call.clone()));
-        return Ok(Ok(format!("{} is new", call.describe())));
+        return Ok(Ok(Note::ChosenAsNew(call.call_name())));
     };
     let Some((_, leftover)) = candidates
         .iter()
@@ -47,7 +48,10 @@ pub fn apply<R: Rows>(
             "{what} cannot repeat leftover {number}; `holdfast run explain` lists those that it may repeat"
         )));
     };
-    let note = format!("{} repeats leftover {number}", call.describe());
+    let note = Note::ChosenAsRepeat {
+        call: call.call_name(),
+        leftover: number,
+    };
     let call = Signature {
         key_name: leftover.call.key_name.clone(),
         ..call.clone()

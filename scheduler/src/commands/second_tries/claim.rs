@@ -16,6 +16,7 @@ use crate::{
     ids::{OperationNo, RequestId},
     reply::Outcome,
     rows::{Fault, ReadRows, Rows},
+    values::reason::Reason,
     values::{
         child_id,
         ended_operations::EffectState,
@@ -175,12 +176,8 @@ pub fn candidates<R: ReadRows + ?Sized>(
     Ok(candidates)
 }
 
-/// The reason has no inputs, because logs and notices show it.
 fn pause(run: &mut Run, call: Signature) {
-    let what = call.describe();
-    run.pause_by_system(format!(
-        "{what} matches nothing that an earlier try has left, and may repeat it all the same"
-    ));
+    run.pause_by_system(Reason::Unmatched(call.call_name()));
     run.tries.ask_about(call);
 }
 

@@ -11,6 +11,7 @@ use crate::{
     levels, losses,
     reply::End,
     rows::{Fault, Key, ReadRows, Row, Rows, TypedRows},
+    values::note::Note,
     values::{
         ended_operations::EffectState,
         leftover::{Inheritance, Leftover, SecondTry, SignatureKind},
@@ -204,7 +205,6 @@ pub fn begin_again<R: Rows>(
         open.is_overtaken = true;
         open.which_try = WhichTry::Resumed;
     }
-    let note = format!("request {id} begins again, with the results that it has");
-    context.append_journal(run, |row| row.note = Some(note));
+    context.append_note(run, Note::RequestBeginsAgain { request: id });
     Ok(())
 }

@@ -17,6 +17,7 @@ use crate::{
     reply::{End, Outcome},
     rows::{Fault, Rows},
     time::Millis,
+    values::reason::Reason,
     values::{
         retry_policy::{DelayInputs, GiveUp, Jitter, RetryDecision},
         run::{Mode, Run},
@@ -245,11 +246,11 @@ fn retry_or_fail<R: Rows>(
     };
     let message = truncated(error);
     if give_up == GiveUp::Pause {
-        let is_single = failures == 1 && context.level >= levels::ONE_ATTEMPT_IN_SINGULAR;
-        let plural = if is_single { "" } else { "s" };
-        run.pause_by_system(format!(
-            "{name} gave up after {failures} attempt{plural}: {message}"
-        ));
+        run.pause_by_system(Reason::GaveUp {
+            step: name,
+            attempts: failures,
+            error: message,
+        });
         return Ok(None);
     }
     fail_step(context, run, operation, code, message).map(Some)
@@ -294,12 +295,9 @@ fn fail_run<R: Rows>(
     begin_ending(context, run, end)?;
     match mode {
         Mode::Paused {
-            reason,
-            by_system: true,
-            ..
-        } => run.pause_by_system(reason),
-        Mode::Paused { reason, .. } => run.pause_by_person(reason),
-        Mode::Quarantined { evidence, .. } => run.quarantine(evidence),
+            reason, by_system, ..
+        } => run.pause(*reason, by_system),
+        Mode::Quarantined { evidence, .. } => run.quarantine(*evidence),
         Mode::Scheduled { .. } | Mode::Live | Mode::Undoing { .. } => {}
     }
     Ok(())
@@ -348,8 +346,8 @@ pub fn hold_step<R: Rows>(
 ) {
     if let Some(step) = run.step_mut(operation) {
         step.attempts.hold(why, context.now);
-        let name = step.step.clone();
-        run.pause_by_system(format!("{name}: {why}"));
+        let (step, error) = (step.step.clone(), why.to_owned());
+        run.pause_by_system(Reason::StepHeld { step, error });
     }
 }
 

@@ -27,6 +27,7 @@ use crate::{
     reply::{Rejected, Reply},
     rows::{Fault, Rows, TypedRows},
     shell,
+    values::note::Note,
     values::{
         run::Run,
         step::{Attempts, Phase, truncated},
@@ -87,7 +88,7 @@ pub fn apply<R: Rows>(
         }
     }
     if run.is_paused_by_system() && !run.has_held_attempts() {
-        resume_run(context, &mut run, "")?;
+        resume_run(context, &mut run, Note::resumed(""))?;
     }
     store_or_finish(context, run)?;
     run_status::current(context, &command.run)
@@ -131,22 +132,18 @@ fn settle_step<R: Rows>(
     Ok(())
 }
 
-fn note(command: &CompleteStep) -> String {
-    let what = match &command.outcome {
-        StatedOutcome::Done(_) => "completed".to_owned(),
-        StatedOutcome::Failed { code, .. } => format!("failed with {code}"),
-    };
-    let by = if command.by.is_empty() {
-        "a person"
-    } else {
-        &command.by
-    };
-    let separator = if command.reason.is_empty() { "" } else { ": " };
-    format!(
-        "step {} was {what} by {by}{separator}{}",
-        command.step,
-        truncated(&command.reason)
-    )
+fn note(command: &CompleteStep) -> Note {
+    let (step, by) = (command.step.to_string(), command.by.clone());
+    let reason = truncated(&command.reason);
+    match &command.outcome {
+        StatedOutcome::Done(_) => Note::StepCompleted { step, by, reason },
+        StatedOutcome::Failed { code, .. } => Note::StepFailed {
+            step,
+            code: code.clone(),
+            by,
+            reason,
+        },
+    }
 }
 
 /// Whether the outcome can only be that of a step. Its undo has the same number, but no output.

@@ -24,10 +24,9 @@ use crate::{
     large_payload, levels,
     reply::{Outcome, Rejected, Reply, Reported},
     rows::{Fault, Rows, TypedRows},
+    values::note::Note,
     values::run::Run,
 };
-
-const REPORTED_LATE: &str = "its worker has reported late";
 
 pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Report) -> Result<Reply, Fault> {
     let result = &command.result;
@@ -71,7 +70,7 @@ pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Report) -> Re
     let has_output = matches!(result.outcome, AttemptOutcome::Done(_));
     let resumes_last = has_output && context.level >= levels::LATE_OUTPUT_BEFORE_RESUME;
     if resumes && !resumes_last {
-        resume_run(context, &mut run, REPORTED_LATE)?;
+        resume_run(context, &mut run, Note::ResumedByLateReport)?;
     }
     match work {
         Work::Undo(_, operation) => {
@@ -80,7 +79,7 @@ pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Report) -> Re
         Work::Step(..) | Work::Run(_) => finish_step(context, &mut run, result)?,
     }
     if resumes && resumes_last {
-        resume_run(context, &mut run, REPORTED_LATE)?;
+        resume_run(context, &mut run, Note::ResumedByLateReport)?;
     }
     failed_attempts::store(context, &mut run, failure);
     store_or_finish(context, run)?;

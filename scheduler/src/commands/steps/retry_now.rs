@@ -16,6 +16,7 @@ use crate::{
     ids::{Name, OperationNo},
     reply::{Rejected, Reply},
     rows::{Fault, Rows},
+    values::note::Note,
     values::{
         run::Run,
         step::{AttemptState, Attempts},
@@ -60,7 +61,7 @@ fn retry<R: Rows>(
         return Ok(Rejected::NotNow { run, status, why }.into());
     }
     if run.is_paused_by_system() {
-        resume_run(context, &mut run, "")?;
+        resume_run(context, &mut run, Note::resumed(""))?;
     }
     for operation in steps {
         if let Some(step) = run.step_mut(operation) {

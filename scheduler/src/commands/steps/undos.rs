@@ -26,6 +26,8 @@ use crate::{
     reply::Outcome,
     rows::{Fault, Rows},
     time::Timestamp,
+    values::note::Note,
+    values::reason::Reason,
     values::{
         retry_policy::{DelayInputs, Jitter, RetryDecision, RetryPolicy},
         run::{OpenKind, OpenOperation, Run},
@@ -248,7 +250,10 @@ fn complete_undo<R: Rows>(
     let Some(undo) = run.undo(operation) else {
         return;
     };
-    let note = format!("{} took back entry {operation}", undo.undo);
+    let note = Note::Undone {
+        undo: undo.undo.clone(),
+        operation,
+    };
     run.remove_undo(operation);
     run.worker_failures.forget_suspects();
     let was_ready = run.driver.ready_since.is_some();
@@ -263,7 +268,7 @@ fn pause_for_undo(run: &mut Run, operation: OperationNo) {
     if let Some(undo) = run.undo(operation)
         && let Some(attempts) = &undo.attempts
     {
-        let reason = format!("undo stuck: {}: {}", undo.undo, attempts.last_error);
-        run.pause_by_system(reason);
+        let (undo, error) = (undo.undo.clone(), attempts.last_error.clone());
+        run.pause_by_system(Reason::UndoStuck { undo, error });
     }
 }

@@ -19,6 +19,7 @@ use crate::{
     journal::Delivery,
     reply::{Outcome, Rejected, Reply},
     rows::{Fault, Key, Row, Rows, TypedRows},
+    values::note::Note,
     values::run::{Answer, OpenKind, Question, Run},
 };
 
@@ -51,15 +52,13 @@ pub fn apply<R: Rows>(
         let why = "is not waiting for this answer any more".to_owned();
         return Ok(token_spent(&command.run, why));
     };
-    let (outcome, verb) = match command.kind.clone() {
-        None => (Outcome::Done(command.payload.clone()), "answered"),
+    let outcome = match command.kind.clone() {
+        None => Outcome::Done(command.payload.clone()),
         Some(AnswerKind::Heartbeat) => return Ok(keep_open(context, run, operation)),
         Some(AnswerKind::Failure { .. }) if !is_fallible(&run, operation) => {
             return Ok(Rejected::Invalid(NOT_FALLIBLE.to_owned()).into());
         }
-        Some(AnswerKind::Failure { code, message }) => {
-            (Outcome::failed(&code, message, 0), "rejected")
-        }
+        Some(AnswerKind::Failure { code, message }) => Outcome::failed(&code, message, 0),
     };
     let large = PayloadId::parse(&command.payload);
     if let Some(rejected) = store_part::find_incomplete(context, &command.run, large)? {
@@ -75,9 +74,14 @@ pub fn apply<R: Rows>(
     let mut run = Arc::unwrap_or_clone(run);
     store_part::require_protocol(&mut run, &command.payload, context.level);
     run.open.remove(&operation);
+    let (signal, by) = (answer.signal.clone(), answer.by.clone());
+    let note = match outcome {
+        Outcome::Failed { .. } => Note::Rejected { signal, by },
+        _ => Note::Answered { signal, by },
+    };
     let delivery = Delivery {
         outcomes: vec![(operation, outcome)],
-        note: Some(format!("{} was {verb}{}", answer.signal, by(&answer))),
+        note: Some(note),
         ..Delivery::default()
     };
     context.deliver(&mut run, delivery);

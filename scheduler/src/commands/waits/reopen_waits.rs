@@ -12,6 +12,7 @@ use crate::{
     reply::Outcome,
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows, TypedRows},
     time::Timestamp,
+    values::note::Note,
     values::{
         run::{OpenKind, Question, Run},
         step::truncated,
@@ -59,16 +60,18 @@ fn reopen_wait<R: Rows>(
     {
         names.clone_from(in_code);
     }
+    let error = truncated(why);
     let (timeout, note) = match &operation.kind {
         OperationKind::Wait {
             signal, timeout, ..
         } => {
             run.add_warnings(&[Warning::of_unreadable_signal(signal, why)]);
-            (*timeout, format!("{signal} was ignored"))
+            let signal = signal.clone();
+            (*timeout, Note::UnreadableSignal { signal, error })
         }
         OperationKind::Receive { timeout, .. } => {
             open_requests::refuse_unreadable(context, run, number, why)?;
-            (*timeout, "a request was refused".to_owned())
+            (*timeout, Note::UnreadableRequest { error })
         }
         _ => return Ok(()),
     };
@@ -76,7 +79,6 @@ fn reopen_wait<R: Rows>(
     if let Some(token) = operation.token() {
         clear_answer(context, run, token)?;
     }
-    let note = format!("{note}, its function cannot read it: {}", truncated(why));
     let since = since.max(run.started); // a restart gives kept waits their whole timeout again
     let due = timeout.map(|timeout| since.after(timeout));
     let is_over = due.is_some_and(|due| due <= context.now);

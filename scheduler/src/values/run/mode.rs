@@ -1,9 +1,13 @@
 //! Whether a run is scheduled, live, undoing, paused or quarantined, and how it changes between these modes.
 
+use std::borrow::Cow;
+
 use super::Run;
 use crate::{
+    ids::FeatureLevel,
     reply::{End, Status},
     time::Timestamp,
+    values::reason::Reason,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -15,13 +19,13 @@ pub enum Mode {
     /// Ends as `end` says once no step is leased and no undo is left.
     Undoing { end: End },
     Paused {
-        reason: String,
+        reason: Box<Reason>,
         by_system: bool,
         resume_state: ResumeState,
     },
     /// Its workers died, its code diverged from the journal, or a command on it panicked.
     Quarantined {
-        evidence: String,
+        evidence: Box<Reason>,
         resume_state: ResumeState,
     },
 }
@@ -57,10 +61,40 @@ impl Run {
         matches!(self.mode, Mode::Paused { .. } | Mode::Quarantined { .. })
     }
 
-    /// Whether the run is quarantined because the code of its workers does not fit its journal. Only the reason says so,
-    /// which is a stored text and never changes.
+    /// Why the system has paused or quarantined the run, if it has.
+    pub fn reason_of_system(&self) -> Option<Cow<'_, Reason>> {
+        match &self.mode {
+            Mode::Paused {
+                reason,
+                by_system: true,
+                ..
+            }
+            | Mode::Quarantined {
+                evidence: reason, ..
+            } => Some(reason.facts()),
+            Mode::Scheduled { .. } | Mode::Live | Mode::Undoing { .. } | Mode::Paused { .. } => {
+                None
+            }
+        }
+    }
+
+    /// Whether the run is quarantined because the code of its workers does not fit its journal.
     pub fn has_diverged(&self) -> bool {
-        matches!(&self.mode, Mode::Quarantined { evidence, .. } if evidence.starts_with("replay diverged"))
+        matches!(
+            self.reason_of_system().as_deref(),
+            Some(Reason::Diverged(_))
+        )
+    }
+
+    /// Gives the reason of a pause or a quarantine the form that a partition at this level stores.
+    pub fn store_reason_at(&mut self, level: FeatureLevel) {
+        if let Mode::Paused { reason, .. }
+        | Mode::Quarantined {
+            evidence: reason, ..
+        } = &mut self.mode
+        {
+            **reason = reason.clone().into_stored(level);
+        }
     }
 
     /// Whether the run was paused without a request, usually because a step gave up.
@@ -125,19 +159,19 @@ impl Run {
     }
 
     pub fn pause_by_person(&mut self, reason: String) {
-        self.pause(reason, false);
+        self.pause(Reason::Text(reason), false);
     }
 
-    pub fn pause_by_system(&mut self, reason: String) {
+    pub fn pause_by_system(&mut self, reason: Reason) {
         self.pause(reason, true);
     }
 
     /// A run that is paused or quarantined keeps that state: only a person may end the pause of a
     /// person, and a quarantine says more than a pause.
-    fn pause(&mut self, reason: String, by_system: bool) {
+    pub(crate) fn pause(&mut self, reason: Reason, by_system: bool) {
         if !self.is_paused_or_quarantined() {
             self.mode = Mode::Paused {
-                reason,
+                reason: Box::new(reason),
                 by_system,
                 resume_state: self.resume_state(),
             };
@@ -145,10 +179,10 @@ impl Run {
     }
 
     /// Ends the driver's lease as well.
-    pub fn quarantine(&mut self, evidence: String) {
+    pub fn quarantine(&mut self, evidence: Reason) {
         self.worker_failures.forget_refusals();
         self.mode = Mode::Quarantined {
-            evidence,
+            evidence: Box::new(evidence),
             resume_state: self.resume_state(),
         };
         self.driver.end_lease();

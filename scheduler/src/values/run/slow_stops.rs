@@ -4,13 +4,14 @@
 //! only makes people look. It ends with the step.
 
 use super::{Mode, ResumeState, Run};
-use crate::time::{Millis, Timestamp};
+use crate::{
+    time::{Millis, Timestamp},
+    values::reason::Reason,
+};
 
 /// Steps have time to stop until the timeout of their run, but within these bounds.
 const TIME_TO_STOP_MIN: Millis = Millis(10_000);
 const TIME_TO_STOP_MAX: Millis = Millis(300_000);
-/// Begins the reason of the pause. It is a stored text, and never changes.
-const REASON: &str = "its end waits for step ";
 
 impl Run {
     /// Sets the time by which the steps of an ending run have to stop, and pauses the run after it.
@@ -30,9 +31,7 @@ impl Run {
             .map_or(latest, |due| due.clamp(earliest, latest));
         self.time_limit.expect_stops_by(due);
         if self.pause_due().is_some_and(|due| due <= now) {
-            self.pause_by_system(format!(
-                "{REASON}{step}, which was asked to stop and goes on; the run continues by itself once the step ends or its worker is restarted"
-            ));
+            self.pause_by_system(Reason::SlowStop { step });
         }
     }
 
@@ -53,7 +52,7 @@ impl Run {
             by_system: true,
             resume_state: ResumeState::Undoing { end },
         } = &self.mode
-            && reason.starts_with(REASON)
+            && matches!(*reason.facts(), Reason::SlowStop { .. })
         {
             self.mode = Mode::Undoing { end: end.clone() };
         }

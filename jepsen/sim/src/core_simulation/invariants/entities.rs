@@ -14,6 +14,7 @@ use holdfast_scheduler::{
     reply::{AdvanceOutcome, End, JournalRow, Outcome, Reply, Status},
     rows::{Key, Row},
     time::Timestamp,
+    values::note::Note,
     values::{
         dead_letter::DeadLetter,
         outgoing::FailureOrigin,
@@ -111,9 +112,7 @@ impl Observation<'_> {
 
 /// Only a note shows that the request in progress is queued again.
 pub(super) fn begins_request_again(row: &JournalRow) -> bool {
-    row.note
-        .as_ref()
-        .is_some_and(|note| note.starts_with("request ") && note.contains(" begins again"))
+    matches!(row.note.as_deref(), Some(Note::RequestBeginsAgain { .. }))
 }
 
 impl ObservedRun {

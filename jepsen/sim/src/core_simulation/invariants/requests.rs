@@ -18,6 +18,7 @@ use holdfast_scheduler::{
     reply::{JournalRow, Outcome, Reply, Status},
     rows::{Key, Row},
     time::{Millis, Timestamp},
+    values::note::Note,
     values::request::RequestOutcome,
     views::{self, AnyRun},
 };
@@ -273,10 +274,9 @@ fn follow_row(inbox: &mut Inbox, row: &JournalRow, entry: &Observation<'_>) {
         inbox.begin_again();
     }
     // A note shows that the report of an unreadable input has counted. The generator makes at most one in an Advance.
-    let note = row.note.as_deref().unwrap_or_default();
     if let Some(ClientCommand::Advance(advance)) = entry.command_of(row)
         && let [(receive, why)] = &advance.unreadable[..]
-        && note.ends_with(why.as_str())
+        && matches!(row.note.as_deref(), Some(Note::UnreadableRequest { error }) if error == why)
     {
         inbox.refuse_unreadable(*receive, why);
     }
