@@ -59,6 +59,7 @@ from ._options import (
     WaitOptions,
 )
 from ._overlap import Debounce
+from ._resource import Explanation, Intent, Outcome, Status, StreamBatch, StreamToken
 from ._results import (
     AuditRecord,
     BackfillPreview,
@@ -66,11 +67,9 @@ from ._results import (
     DelayedRequest,
     EntityDescription,
     ExistingRun,
-    Explanation,
     FailedAttempt,
     Failure,
     GivenAnswer,
-    Intent,
     ItemCounts,
     ItemOutcomes,
     JournalRow,
@@ -78,7 +77,6 @@ from ._results import (
     Loss,
     OpenRequests,
     OpenStep,
-    Outcome,
     OwedUndo,
     PastTime,
     Question,
@@ -92,10 +90,7 @@ from ._results import (
     RunWarning,
     ScheduleDescription,
     StartOverlap,
-    Status,
-    StreamBatch,
     StreamInfo,
-    StreamToken,
     UnmatchedCall,
 )
 from ._step.attempt import Attempt

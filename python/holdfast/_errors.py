@@ -5,7 +5,7 @@ from datetime import timedelta
 from enum import StrEnum
 from typing import Any
 
-from ._results import Status
+from ._resource import Status
 
 
 class Fail(Exception):

@@ -1,103 +1,19 @@
 """What a client reads: runs, attempts, waits, requests, streams, schedules and previews."""
 
+# Generated from `client/src/host/guest_types/results.toml` by:
+# UPDATE=1 cargo test -p holdfast --features host --lib guest_types
+
 from __future__ import annotations
 
-from dataclasses import dataclass
 from datetime import datetime
-from enum import StrEnum
-from functools import cache
-from typing import TYPE_CHECKING, Any, ClassVar, Generic, Literal, Self, get_args, get_origin, get_type_hints
+from typing import Any, ClassVar, Literal
 
-from ._inputs import T
-
-
-class Status(StrEnum):
-    """The status of a run. Each member equals its value as a string."""
-
-    SCHEDULED = "scheduled"
-    """It waits for its start time, for further starts or items, or for an earlier run with its serial key."""
-    READY = "ready"
-    """It waits for a worker."""
-    RUNNING = "running"
-    """A worker executes its function or one of its steps."""
-    WAITING = "waiting"
-    """It waits for a timer, a signal, a child run or the next attempt of a step."""
-    PAUSED = "paused"
-    """It waits until a person resumes it."""
-    QUARANTINED = "quarantined"
-    """Its code has a bug or does not fit its journal. It continues with corrected code."""
-    UNDOING = "undoing"
-    """It undoes its steps before it ends."""
-    COMPLETED = "completed"
-    """It has ended with an output."""
-    FAILED = "failed"
-    """It has ended with a failure."""
-    CANCELLED = "cancelled"
-    """It was cancelled, and has undone its steps."""
-    TERMINATED = "terminated"
-    """It was ended at once, without its undos."""
-    TIMED_OUT = "timed_out"
-    """It has exceeded its timeout, and has undone its steps."""
-
-    @property
-    def has_ended(self) -> bool:
-        """Whether the run is over."""
-        return self in (Status.COMPLETED, Status.FAILED, Status.CANCELLED, Status.TERMINATED, Status.TIMED_OUT)
-
-
-class Explanation(str):
-    """A sentence that says what a run is doing, or why it does not continue.
-
-    Attributes:
-        evidence: The facts from which the sentence follows.
-    """
-
-    evidence: list[str]
-
-    @classmethod
-    def _read(cls, answer: dict[str, Any]) -> Self:
-        explanation = cls(answer["sentence"])
-        explanation.evidence = answer["evidence"]
-        return explanation
-
-
-class Resource(dict[str, Any]):
-    """An object of the HTTP API. As a dictionary it has the JSON, and its attributes have the types of Python."""
-
-    _keys: ClassVar[dict[str, str]] = {}
-    """The keys of the attributes that cannot have the same name."""
-
-    if not TYPE_CHECKING:  # a type checker would accept every attribute
-
-        def __getattr__(self, name: str) -> Any:
-            hints = _hints_of(type(self))
-            if name not in hints:
-                raise AttributeError(f"{type(self).__name__} has no attribute {name}")
-            return _typed(self.get(self._keys.get(name, name)), hints[name])
-
-    def __dir__(self) -> list[str]:
-        return [*super().__dir__(), *_hints_of(type(self))]
-
-
-@cache
-def _hints_of(cls: type) -> dict[str, Any]:
-    return {name: hint for name, hint in get_type_hints(cls).items() if not name.startswith("_")}
-
-
-def _typed(plain: Any, hint: Any) -> Any:
-    if plain is None:
-        return None
-    if get_origin(hint) is list:
-        return [_typed(item, get_args(hint)[0]) for item in plain]
-    if type(None) in get_args(hint):
-        return _typed(plain, get_args(hint)[0])
-    if hint is datetime:
-        return datetime.fromisoformat(plain)
-    return hint(plain) if isinstance(hint, type) and issubclass(hint, Resource | Status) else plain
+# Pickles of earlier releases name this module for all of these.
+from ._resource import Explanation, Intent, Outcome, Resource, Status, StreamBatch, StreamToken  # noqa: F401
 
 
 class Failure(Resource):
-    """Why a run has failed.
+    """Why a run has failed, or why a request was refused.
 
     Attributes:
         code: A short name of the cause for programs.
@@ -136,6 +52,7 @@ class StartOverlap(Resource):
     """The rule for overlaps with which a run was started. Durations are strings such as "30s".
 
     Attributes:
+        rule: The name of the rule.
         quiet: With "debounce", the run begins once no start has come for this time.
         max_wait: With "debounce" and "collect", the longest wait for further starts.
         max_items: With "collect", the length of a full list.
@@ -151,15 +68,24 @@ class _RunFields(Resource):
     """What lists and descriptions of runs have in common.
 
     Attributes:
+        id: The ID of the run.
+        workflow: The name of its workflow.
+        version: The version of its workflow.
         generation: It starts at 1, and grows with each restart.
+        status: Its status.
         retrying: Whether a step or an undo has failed and is retried.
         diverged: Whether the run is quarantined because the code does not fit its journal.
         queue_full: Whether its queue is full of requests that its function does not receive.
         parent: The ID of the run that has started this one as its child.
+        attributes: Its attributes.
+        serial_key: Its serial key.
+        priority: Its priority.
+        tenant: Its tenant.
         overlap: The rule for starts that overlap. It is None if the run was started without one, or with "wait".
         start_count: How many starts or items the run stands for, including its own.
         started: When the run started. While it is scheduled, this is the time of the request.
         starts: When a scheduled run will start. It is None after that.
+        ended: When it has ended.
     """
 
     id: str
@@ -198,6 +124,9 @@ class ItemCounts(Resource):
     """The progress of a map.
 
     Attributes:
+        all: The number of its items.
+        done: The number of items that have succeeded.
+        failed: The number of items that have failed.
         in_flight: The number of items that have started and not ended.
         stuck_entry: The number in the journal of the first item that is stuck.
     """
@@ -215,12 +144,16 @@ class OpenStep(Resource):
     Attributes:
         entry: Its number in the journal.
         name: The name of the step or the signal, or "sleep" for a timer.
-        state: Such as "scheduled", "leased", "backoff" or "held" for a step, or "timer", "wait", "receive" or
-            "map". A request to another run is "sent".
+        state: Such as "scheduled", "leased", "backoff" or "held" for a step, or "timer", "wait", "receive" or "map". A
+            request to another run is "sent".
         attempt: The number of attempts so far.
         due: When the next attempt starts, the timer fires, or the wait or the running attempt times out.
+        last_error: The error of the last attempt.
+        queue: The queue of the step.
+        limits: The limits that its attempts have to pass.
         item_counts: The progress of a map. Its key in the dictionary is "items".
         saved: The value that the step has saved with `Attempt.save`.
+        saved_bytes: The size of that value.
         schema: The JSON Schema of the answer to a wait, if it is known.
         fence: The fence of the lease.
         session: The session of the worker that holds the lease.
@@ -255,7 +188,9 @@ class OwedUndo(Resource):
         undo: The name of the undo.
         state: It is "owed" until the undo starts.
         attempt: The number of attempts so far.
+        last_error: The error of the last attempt.
         saved: The value that the undo has saved, or else the one that its step has saved.
+        saved_bytes: The size of that value.
         target_run_id: The ID of the run that gets the undo of a request.
     """
 
@@ -271,14 +206,25 @@ class OwedUndo(Resource):
 
 
 class RunWarning(Resource):
-    """Something that a run has left out, such as a view that is too large."""
+    """Something that a run has left out, such as a view that is too large.
+
+    Attributes:
+        left_out: What was left out.
+        reason: Why it was left out.
+    """
 
     left_out: str
     reason: str
 
 
 class GivenAnswer(Resource):
-    """Who has answered a question of a run, and when."""
+    """Who has answered a question of a run, and when.
+
+    Attributes:
+        signal: The name of the signal.
+        by: Who has answered.
+        at: When the answer was given.
+    """
 
     signal: str
     by: str | None
@@ -290,6 +236,7 @@ class AuditRecord(Resource):
 
     Attributes:
         action: The kind of change, such as "cancel".
+        at: When it was made.
         by: The name of the API key, or the subject of the client certificate.
         address: The network address of the client. Its key in the dictionary is "from".
         subject: The run that was changed.
@@ -310,6 +257,7 @@ class OpenRequests(Resource):
     """The requests with one name that have no outcome yet.
 
     Attributes:
+        name: Their name.
         queued: The number of those that wait for the workflow.
         received: The number of those that it has received.
     """
@@ -326,8 +274,8 @@ class Leftover(Resource):
         number: The number that `Run.resume` takes as `same_as`.
         operation: What it is, such as "step wire" or "request pay to account-ada".
         state: What is known about its effect.
-        inheritance: What the same call gets in the second try: the earlier "result", the "same_key", a "second_try"
-            of the request or the child run, or a "pause" until a person decides.
+        inheritance: What the same call gets in the second try: the earlier "result", the "same_key", a "second_try" of
+            the request or the child run, or a "pause" until a person decides.
         input: Its input, as plain JSON. It is None if it has more than 4 KiB, and in the preview of a restart.
     """
 
@@ -354,17 +302,25 @@ class DeadLetter(Resource):
     """A request that an entity has refused or could not deliver, and keeps until it is retried or discarded.
 
     Attributes:
+        run_id: The ID of the entity.
         id: The ID of the request.
+        name: The name of its handler.
         input: Its input, as plain JSON.
         sender: The run that has sent it. It is None for a client.
+        workflow: The name of the entity.
         version: The version that has refused it.
+        code: The code of the refusal.
+        message: The message of the refusal.
+        traceback: Where the handler has thrown, if it has a bug.
         cause: The key of all dead letters with this workflow, name and code.
+        arrived: When it arrived first.
+        refused: When it was refused last.
         mistake: Whether a program is wrong. Otherwise a handler or a person has refused it.
         automatic_retry: Whether it is retried without a person once the code changes.
         lasting_steps: What its handler has done, and no undo has taken back.
         leftovers: Up to 20 operations that a retry inherits. It repeats everything else.
-        target_run_id: The run that has not taken what a handler has sent or started. A retry sends it again. It is
-            None if the entity has refused the request.
+        target_run_id: The run that has not taken what a handler has sent or started. A retry sends it again. It is None
+            if the entity has refused the request.
     """
 
     run_id: str
@@ -392,8 +348,11 @@ class Loss(Resource):
 
     Attributes:
         request: The name of the request, if one was refused.
+        code: The code of the refusal, or one such as `UNREAD_SIGNAL`.
         message: The newest message.
         cause: The key with which `Client.runs` lists all runs with this loss.
+        since: When it happened first.
+        dead_letters: How many requests are kept.
         dropped: How often something was not kept.
     """
 
@@ -407,7 +366,14 @@ class Loss(Resource):
 
 
 class DelayedRequest(Resource):
-    """A request that the run `sender` has sent to the run `target` for later."""
+    """A request that the run `sender` has sent to the run `target` for later.
+
+    Attributes:
+        name: Its name.
+        sender: The ID of the run that has sent it.
+        target: The ID of the run that gets it.
+        due: When it is delivered.
+    """
 
     name: str
     sender: str
@@ -436,7 +402,9 @@ class RunDescription(_RunFields):
 
     Attributes:
         input: The input, as plain JSON.
-        output: The output, as plain JSON.
+        input_bytes: The size of the input.
+        output: The output, as plain JSON. It is None until the run has completed.
+        output_bytes: The size of the output.
         failure: Why the run has failed, or why it is undoing its steps.
         reason: Why the run is paused, quarantined, cancelled, terminated or timed out.
         timeout: The timeout of the whole run, such as "3d".
@@ -454,7 +422,9 @@ class RunDescription(_RunFields):
         leftovers: Up to 20 operations of earlier tries that this one has not repeated yet. With `unmatched`, they are
             those that this call may repeat.
         unmatched: The call for which a second try is paused. `Run.resume` then needs `same_as` or `as_new`.
+        has_failed_attempts: Whether `Run.failed_attempts` has something to show.
         earlier_generation: The generation before the last restart, if it can still be read.
+        journal_rows: The number of rows in its journal.
         crashes: The number of workers that have crashed while they executed the run, since its last progress.
         worker: The name of the worker that executes the workflow function.
         driver_fence: The fence of the lease of that worker.
@@ -491,16 +461,25 @@ class RunDescription(_RunFields):
 
 
 class FailedAttempt(Resource):
-    """An attempt that has raised an exception, has timed out or was lost. `Run.failed_attempts` returns them.
+    """An attempt that has ended with an error, has timed out or was lost. `Run.failed_attempts` returns them.
 
     Attributes:
         entry: The number of the step in the journal.
+        kind: What was attempted.
+        name: The name of the step, the probe or the undo.
         attempt: The number of the attempt, from 1.
+        started: When it started.
+        ended: When it ended.
+        duration_ms: How long it took.
         wait_ms: The planned delay until the next attempt, if there is one.
+        worker: The name of its worker.
         code: The code of a `Fail`, or `RETRYABLE`, `THROTTLED`, `PANICKED`, `UNSURE`, `TIMED_OUT` or `LOST`.
+        message: The message of its error.
         text: The message without its details, if it has any.
         details: The details of a `Fail`, as JSON.
         traceback: Where the attempt has failed. Only the newest 100 attempts have one.
+        build: Build of that worker.
+        logs_link: The setting `logs.link` with the values of this attempt. None without that setting.
     """
 
     entry: int
@@ -517,28 +496,8 @@ class FailedAttempt(Resource):
     text: str | None
     details: Any
     traceback: str | None
-
-
-class Intent(Resource):
-    """An operation that a workflow has requested. Its other keys depend on its `kind`, as in the HTTP API."""
-
-    entry: int
-    kind: str
-    name: str
-    occurrence: int
-    scope: str
-    digest: str | None
-
-
-class Outcome(Resource):
-    """How the operation with the number `entry` has ended. It has a `value`, or a `code` and a `message`."""
-
-    entry: int
-    kind: Literal["done", "failed", "fired", "timed_out", "cancelled", "request"]
-    value: Any
-    code: str | None
-    message: str | None
-    attempts: int | None
+    build: str | None
+    logs_link: str | None
 
 
 class ItemOutcomes(Resource):
@@ -547,6 +506,7 @@ class ItemOutcomes(Resource):
     Attributes:
         entry: The number of the map in the journal. Its first item has the next number.
         done: The number of completed items that `outcomes` leaves out.
+        outcomes: The outcomes of the other items.
     """
 
     entry: int
@@ -558,11 +518,15 @@ class JournalRow(Resource):
     """What a run has recorded at one time. `Run.journal` returns the rows.
 
     Attributes:
+        seq: The number of the row.
+        at: When it was recorded.
         intents: The operations that the workflow has requested.
         outcomes: The operations that have ended.
         item_outcomes: The items of a map that have ended. Its key in the dictionary is "items".
         cancel: The reason of a cancellation.
         note: What else has happened, such as a pause, a retry or a lost lease.
+        delivery: The number under which its outcomes are delivered to the workflow.
+        seen: The last delivery that the workflow had seen when it requested these operations.
         position: The position in the log of the cluster.
     """
 
@@ -584,9 +548,13 @@ class Question(Resource):
     """An open wait that asks a person. `Client.waits` returns them.
 
     Attributes:
+        run_id: The ID of the run.
+        workflow: The name of its workflow.
+        signal: The name of the signal that it waits for.
         ask: The question.
         token: What `Client.resolve`, `Client.approve` and `Client.reject` take. It is None if only a signal can answer
             the wait.
+        since: When the wait began.
         due: When the wait times out.
         yes_or_no: Whether a plain yes or no is a valid answer.
         fallible: Whether a failure with a code is a valid answer.
@@ -609,6 +577,8 @@ class Refusal(Resource):
     """Why a workflow has refused a request.
 
     Attributes:
+        code: A short name of the cause for programs.
+        message: A description of the cause for people.
         text: The message without its details, if it has any.
         details: The details of a `Fail`, as JSON.
     """
@@ -623,9 +593,12 @@ class RequestStatus(Resource):
     """What has become of a request. `SentRequest.describe` returns it.
 
     Attributes:
-        name: It is None if the request was withdrawn before it had arrived.
+        run_id: The ID of its run.
+        id: The ID of the request.
+        name: Its name. It is None if the request was withdrawn before it had arrived.
         state: Only "queued" and "received" can still change, and the refusal of a dead letter.
         reply: The reply, as plain JSON.
+        refusal: Why the workflow has refused it.
         dead_letter: Whether the refused request is kept for a retry.
         mistake: Whether it was refused because a program is wrong, and not by a handler or a person.
         run_status: How the run has ended, if that has left the request without a reply.
@@ -652,6 +625,7 @@ class StreamInfo(Resource):
     """A stream to which a run has emitted. `Run.streams` returns them.
 
     Attributes:
+        name: The name of the stream.
         batches: The number of the batches that are kept.
         bytes: The size of these batches.
         last: The position of the newest batch.
@@ -665,49 +639,16 @@ class StreamInfo(Resource):
     truncated: bool
 
 
-@dataclass(frozen=True, kw_only=True)
-class StreamBatch(Generic[T]):
-    """Pieces that were emitted together. `Run.read` yields them.
-
-    Attributes:
-        pieces: The pieces, in their order.
-        position: Pass it as `after` to continue after this batch. The positions of a run sort as strings.
-        at: When the cluster has stored the batch.
-        step: The name of the step or undo that has emitted it. It is None if the workflow function has.
-        entry: The number of that step in the journal, which differs between two calls of one step.
-        is_retry: Another attempt at the step begins with this batch, so the earlier batches of this `entry` are void.
-        is_truncated: The batches before this one are deleted. Only the first batch of a read without `after` has this.
-    """
-
-    pieces: list[T]
-    position: str
-    at: datetime
-    step: str | None
-    entry: int | None
-    is_retry: bool
-    is_truncated: bool
-
-
-@dataclass(frozen=True)
-class StreamToken:
-    """Lets a web page read one stream. `Run.stream_token` returns it.
-
-    Attributes:
-        token: The value of the parameter `token` in the URL of the stream.
-        expires: When the token stops working.
-    """
-
-    token: str
-    expires: datetime
-
-
 class PastTime(Resource):
     """What has happened at one time of a schedule.
 
     Attributes:
+        time: The time.
         run: The ID of the run that belongs to this time.
+        outcome: Whether the run was started, or why it was not.
         last_missed: The last of the times that were missed together with this one.
         superseded: Whether the time was within `catch_up`, but a newer one has counted instead.
+        run_status: Status of the run that this time has started, unless that is deleted. None in lists.
     """
 
     time: datetime
@@ -715,19 +656,38 @@ class PastTime(Resource):
     outcome: Literal["started", "overlapped", "missed", "paused", "refused"]
     last_missed: datetime | None
     superseded: bool
+    run_status: Status | None
 
 
 class ScheduleDescription(Resource):
     """The settings and the state of a schedule. Durations are strings such as "30s".
 
     Attributes:
+        name: The name of the schedule.
+        workflow: The name of the workflow of its runs.
         input: The input of the runs, as plain JSON. It is None in the list of `Client.schedules`.
+        input_is_template: Whether placeholders in the input are replaced by the time of each run.
+        cron: The times as a cron expression.
+        every: The times as an interval.
         starting: The first time of an interval. Its key in the dictionary is "from".
+        zone: The time zone of `cron` or `starting`.
+        overlap: What happens to a time that comes while an earlier run is open.
+        catch_up: How late a run may start.
+        jitter: Each run starts up to this much later than its time.
+        timeout: How long each run may take.
+        attributes: The attributes of each run.
+        serial_key: The serial key of each run.
+        priority: The priority of each run.
+        tenant: The tenant of each run.
+        created: When the schedule was created.
+        paused: Whether it is paused.
+        pause_reason: Why it is paused.
         next: The next ten times, or only the next one in a list. A paused schedule has none.
         recent: The last ten times, the newest first.
         waiting: The number of runs that have not started, because an earlier one is open.
         blocking_run: The ID of the open run because of which the next one is overdue.
         overdue_since: Since when a run should have started.
+        last_run: The run that it has started last, without its error. None if there is none, or if it is deleted.
     """
 
     _keys: ClassVar = {"starting": "from"}
@@ -756,6 +716,7 @@ class ScheduleDescription(Resource):
     waiting: int
     blocking_run: str | None
     overdue_since: datetime | None
+    last_run: RunSummary | None
 
 
 class RepeatedEffect(Resource):
@@ -765,6 +726,7 @@ class RepeatedEffect(Resource):
         name: The name of the step, or of the workflow of a child run.
         state: What is known about their first effect.
         entry: The number of the first call in the journal.
+        count: The number of calls.
         child_run: The ID of the first child run. It is None for steps.
         failed_items: For a map, the positions of up to ten items that have failed.
     """
@@ -781,6 +743,7 @@ class RestartPreview(Resource):
     """What happens again if a run is restarted. `Run.preview_restart` returns it.
 
     Attributes:
+        repeated: The steps and child runs that are executed again.
         kept_child_runs: Up to ten child runs that do not run again, because they were repaired, or are detached and
             still open.
         open_child_runs: Up to ten child runs that cannot start again, because they are still open.
@@ -801,7 +764,12 @@ class RestartPreview(Resource):
 
 
 class ExistingRun(Resource):
-    """A run that a backfill does not start again."""
+    """A run that a backfill does not start again.
+
+    Attributes:
+        id: The ID of the run.
+        status: Its status.
+    """
 
     id: str
     status: Status

@@ -19,7 +19,7 @@ import pytest
 import holdfast as hf
 import shop
 from entities import Account
-from holdfast import _results, testing
+from holdfast import testing
 from holdfast._definitions.entities import entity_type_of
 from holdfast._host import pipe
 from support import PATIENCE_S, Node, running_node, until
@@ -135,25 +135,9 @@ def test_the_example_of_a_client_works(example: str, shop_node: Node, monkeypatc
 
 
 SCHEMAS = json.loads((ROOT / "docs/openapi.json").read_text())["components"]["schemas"]
-IN_API = {
-    "BackfillPreview": "RequestedRuns",
-    "EntityDescription": "Entity",
-    "Question": "Wait",
-    "RunDescription": "Run",
-    "RunWarning": "Warning",
-    "ScheduleDescription": "Schedule",
-}
-# Their other fields depend on their kind.
-OF_SEVERAL_KINDS = {"Intent", "Outcome"}
 
 
-def test_results_have_the_fields_of_the_http_api_and_statuses_its_words() -> None:
-    resources = {
-        name: cls for name, cls in PUBLIC.items() if isinstance(cls, type) and issubclass(cls, _results.Resource)
-    }
-    for name in resources.keys() - OF_SEVERAL_KINDS:
-        keys = {resources[name]._keys.get(field, field) for field in _results._hints_of(resources[name])}
-        assert keys == set(SCHEMAS[IN_API.get(name, name)]["properties"]), name
+def test_statuses_have_the_words_of_the_http_api() -> None:
     assert list(hf.Status) == SCHEMAS["Status"]["enum"]
 
 

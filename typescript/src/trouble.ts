@@ -1,6 +1,6 @@
 // `TroubleNotice`: what a workflow learns about a run that is in trouble.
 
-import type { StoredAttributes } from "./client/results/runs.ts";
+import type { StoredAttributes } from "./client/results/values.ts";
 import { acceptingAll, type Schema } from "./values/schema.ts";
 
 /**

@@ -1,10 +1,15 @@
-//! Generates the types of both guests from the serde types of the protocol.
+//! Generates the types of both guests from the serde types of the protocol, and from the resources of the HTTP API.
 
 mod model;
 mod python;
+mod results;
 mod typescript;
 
-use std::{collections::BTreeMap, env, fs, path::Path};
+use std::{
+    collections::BTreeMap,
+    env, fs,
+    path::{Path, PathBuf},
+};
 
 use serde_json::{Value, json};
 use utoipa::ToSchema;
@@ -12,6 +17,7 @@ use utoipa::ToSchema;
 use super::{error, messages, requests, steps, watchdog};
 use crate::cx::guest;
 use model::Definitions;
+use results::Results;
 
 const COMMAND: &str = "UPDATE=1 cargo test -p holdfast --features host --lib guest_types";
 
@@ -61,8 +67,12 @@ fn protocol() -> Definitions {
     model::read(&schemas)
 }
 
+fn path_of(file: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(file)
+}
+
 fn verify_file(file: &str, generated: &str) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(file);
+    let path = path_of(file);
     if env::var_os("UPDATE").is_some() {
         fs::write(&path, generated).unwrap();
     }
@@ -81,4 +91,15 @@ fn the_typescript_package_has_the_present_types() {
         "typescript/src/host/wire.ts",
         &typescript::file(&protocol()),
     );
+}
+
+#[test]
+fn the_results_of_both_guests_have_the_present_fields_of_the_http_api() {
+    let results = Results::read(&fs::read_to_string(path_of("docs/openapi.json")).unwrap());
+    verify_file(
+        "python/holdfast/_results.py",
+        &results::python::file(&results),
+    );
+    let module = results::typescript::file(&results);
+    verify_file("typescript/src/client/results/resources.ts", &module);
 }

@@ -191,6 +191,7 @@ mod tests {
     use holdfast_scheduler::{
         ids::{Generation, OperationNo, Seq, Version},
         values::{
+            reason::Reason,
             run::VersionRow,
             step::{AttemptState, PendingUndo},
         },
@@ -273,7 +274,7 @@ mod tests {
             is_unclear: false,
             limits: None,
         });
-        run.pause_by_system("undo stuck".to_owned());
+        run.pause_by_system(Reason::Text("undo stuck".to_owned()));
         run
     }
 

@@ -31,10 +31,10 @@ from .._options import (
     warn_of_unknown,
 )
 from .._overlap import Debounce, collect_for_host, overlap_for_host
+from .._resource import Explanation, Status
 from .._results import (
     BackfillPreview,
     DeadLetter,
-    Explanation,
     FailedAttempt,
     JournalRow,
     Question,
@@ -42,7 +42,6 @@ from .._results import (
     RunDescription,
     RunSummary,
     ScheduleDescription,
-    Status,
 )
 from .._time import REPLY_TIMEOUT, Duration, first_time, ms, seconds, zone_of
 from .._values import OWN_CLASS, decode

@@ -12,7 +12,8 @@ from typing import Any
 from .._host import wire
 from .._inputs import T
 from .._names import Readable, name_in, named
-from .._results import StreamBatch, StreamInfo, StreamToken
+from .._resource import StreamBatch, StreamToken
+from .._results import StreamInfo
 from .._time import EPOCH, Duration, ms
 from .._values import decode
 from .connection import Connection

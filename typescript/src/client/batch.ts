@@ -5,7 +5,7 @@ import { warnOnce } from "../log.ts";
 import { Changes, type RestartOptions, restartFields } from "./changes.ts";
 import type { Connection } from "./connection.ts";
 import type { RunFilter } from "./options.ts";
-import { type RestartPreview, readRestartPreview } from "./results/restarts.ts";
+import { type RestartPreview, readRestartPreview } from "./results/resources.ts";
 import type { Waiting } from "./waiting.ts";
 
 /** The ID of each selected run, with `null` if the run was changed, and otherwise the reason why it was not. */

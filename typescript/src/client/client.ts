@@ -29,8 +29,14 @@ import {
   timeField,
 } from "./options.ts";
 import { repeatable } from "./repeats.ts";
-import { type Question, type RunSummary, readQuestion, readRunSummary } from "./results/runs.ts";
-import { readSchedule, type ScheduleDescription } from "./results/schedules.ts";
+import {
+  type Question,
+  type RunSummary,
+  readQuestion,
+  readRunSummary,
+  readScheduleDescription,
+  type ScheduleDescription,
+} from "./results/resources.ts";
 import { Run } from "./run.ts";
 import { Schedule, type ScheduleOptions, scheduleFields, scheduleInput } from "./schedule.ts";
 import type { WaitingOptions } from "./waiting.ts";
@@ -360,7 +366,7 @@ export class Client implements AsyncDisposable {
 
   /** Lists all schedules. */
   async schedules(): Promise<ScheduleDescription[]> {
-    return (await this.#connection.ask<object[]>({ schedules: {} })).map(readSchedule);
+    return (await this.#connection.ask<object[]>({ schedules: {} })).map(readScheduleDescription);
   }
 
   /**

@@ -7,7 +7,7 @@ import { decodeState } from "../values/index.ts";
 import type { Connection } from "./connection.ts";
 import { ClientError } from "./errors.ts";
 import { type EntityOptions, only, startFields } from "./options.ts";
-import { type DeadLetter, readDeadLetter } from "./results/losses.ts";
+import { type DeadLetter, readDeadLetter } from "./results/resources.ts";
 import { Run } from "./run.ts";
 
 /** The options of {@link Client.entity} for an {@link Entity}. All but `traceparent` apply only if a request begins it. */

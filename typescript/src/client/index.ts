@@ -33,32 +33,39 @@ export type {
   StartOverlap,
 } from "./options.ts";
 export { type ReplyOptions, type RequestOptions, type SendOptions, SentRequest } from "./requests.ts";
-export type { Intent, IntentKind, ItemOutcomes, JournalRow, Outcome } from "./results/journal.ts";
-export type { Leftover, UnmatchedCall } from "./results/leftovers.ts";
-export type { DeadLetter, DelayedRequest, Loss } from "./results/losses.ts";
-export type { RequestStatus } from "./results/requests.ts";
-export type { RepeatedEffect, RestartPreview } from "./results/restarts.ts";
+export type { Intent, IntentKind, Outcome } from "./results/operations.ts";
 export type {
   AuditRecord,
+  BackfillPreview,
+  DeadLetter,
+  DelayedRequest,
   EntityDescription,
-  Explanation,
   FailedAttempt,
   Failure,
   GivenAnswer,
   ItemCounts,
+  ItemOutcomes,
+  JournalRow,
+  Leftover,
+  Loss,
   OpenRequests,
   OpenStep,
   OverlapDescription,
   OwedUndo,
+  PastTime,
   Question,
+  RepeatedEffect,
+  RequestStatus,
+  RestartPreview,
   RunDescription,
   RunError,
   RunInfo,
   RunSummary,
   RunWarning,
-  StoredAttributes,
-} from "./results/runs.ts";
-export type { BackfillPreview, Overlap, PastTime, ScheduleDescription } from "./results/schedules.ts";
+  ScheduleDescription,
+  UnmatchedCall,
+} from "./results/resources.ts";
+export type { Explanation, Overlap, StoredAttributes } from "./results/values.ts";
 export { type DecisionOptions, type GenerationOptions, type ResultOptions, type ResumeOptions, Run } from "./run.ts";
 export { Schedule, type ScheduleChanges, type ScheduleOptions } from "./schedule.ts";
 export { hasEnded, type Status } from "./status.ts";

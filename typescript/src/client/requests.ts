@@ -11,7 +11,7 @@ import { decode } from "../values/index.ts";
 import type { Connection } from "./connection.ts";
 import { RequestFailed, RequestPending } from "./errors.ts";
 import { only } from "./options.ts";
-import { type RequestStatus, readRequestStatus } from "./results/requests.ts";
+import { type RequestStatus, readRequestStatus } from "./results/resources.ts";
 
 /** The options of {@link Run.sendRequest}. */
 export interface SendOptions {

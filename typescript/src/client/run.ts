@@ -17,15 +17,17 @@ import { ClientError } from "./errors.ts";
 import { checkString, only, reasonOf } from "./options.ts";
 import { repeatable } from "./repeats.ts";
 import { type RequestOptions, randomRequestId, type SendOptions, SentRequest } from "./requests.ts";
-import { type JournalRow, readJournalRow } from "./results/journal.ts";
-import { type RestartPreview, readRestartPreview } from "./results/restarts.ts";
 import {
-  type Explanation,
   type FailedAttempt,
+  type JournalRow,
+  type RestartPreview,
   type RunDescription,
   readFailedAttempt,
+  readJournalRow,
+  readRestartPreview,
   readRunDescription,
-} from "./results/runs.ts";
+} from "./results/resources.ts";
+import type { Explanation } from "./results/values.ts";
 import type { Status } from "./status.ts";
 import {
   batchesOf,

@@ -6,7 +6,8 @@ import type * as wire from "../host/wire.ts";
 import { encode } from "../values/index.ts";
 import type { Connection } from "./connection.ts";
 import { type RunSettings, reasonOf, runFields } from "./options.ts";
-import { type BackfillPreview, type Overlap, readSchedule, type ScheduleDescription } from "./results/schedules.ts";
+import { type BackfillPreview, readScheduleDescription, type ScheduleDescription } from "./results/resources.ts";
+import type { Overlap } from "./results/values.ts";
 
 /** The options of {@link Client.createSchedule}. It needs `cron` or `every`. */
 export interface ScheduleOptions extends RunSettings {
@@ -68,7 +69,7 @@ export class Schedule<In = unknown> {
 
   /** Returns the settings of the schedule, its next times, and what has happened at its recent times. */
   async describe(): Promise<ScheduleDescription> {
-    return readSchedule(await this.#ask({ describe: {} }));
+    return readScheduleDescription(await this.#ask({ describe: {} }));
   }
 
   /**
@@ -93,7 +94,9 @@ export class Schedule<In = unknown> {
       else kept[name] = value;
     }
     const text = input === undefined ? undefined : scheduleInput(this.name, this.#workflow, input, kept);
-    return readSchedule(await this.#ask({ update: { settings: { ...scheduleFields(kept), input: text }, unset } }));
+    return readScheduleDescription(
+      await this.#ask({ update: { settings: { ...scheduleFields(kept), input: text }, unset } }),
+    );
   }
 
   /**

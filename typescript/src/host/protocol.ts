@@ -4,7 +4,15 @@ import type * as wire from "./wire.ts";
 
 export const PROTOCOL = 2;
 /** The additions to the protocol that this package uses if its host has them. */
-export const FEATURES: wire.Feature[] = ["look_ahead", "reread", "shutting_down", "watchdog", "overdue", "processes", "builds"];
+export const FEATURES: wire.Feature[] = [
+  "look_ahead",
+  "reread",
+  "shutting_down",
+  "watchdog",
+  "overdue",
+  "processes",
+  "builds",
+];
 
 /** A call, a call without an ID that needs no answer, or an answer. */
 export interface Frame {

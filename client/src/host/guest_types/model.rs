@@ -165,7 +165,7 @@ impl Reader<'_> {
     }
 }
 
-fn target_of(schema: &Value) -> Option<&str> {
+pub(super) fn target_of(schema: &Value) -> Option<&str> {
     schema["$ref"].as_str()?.rsplit('/').next()
 }
 
