@@ -1,8 +1,13 @@
 //! Judges nodes by their progress: how long their work takes, compared with the same work on the others.
 //!
 //! Each node measures the delay of each stage (`meter`), and sends it to all others. From these reports, each node
-//! computes which ones are slow, and which are unfit (`verdict`). This decides who leads and who is ready. No commit, vote
-//! or lease relies on it, so nodes that disagree for a moment cost at most an election.
+//! computes which ones are slow, and which are unfit (`verdict`). This decides who leads and who is ready.
+//!
+//! # Why it is safe
+//!
+//! 1. No commit, vote or lease relies on a verdict, so nodes that disagree for a moment cost at most an election.
+//! 2. A node is unfit only if a working majority without it is much quicker. So a load that slows all nodes alike removes none,
+//!    and there is always a node that can take over.
 
 pub(crate) mod meter;
 pub(crate) mod moves;

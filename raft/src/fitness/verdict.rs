@@ -86,6 +86,14 @@ impl Reports {
             return None;
         }
         let is_unfit = !voters.is_empty() && voters.iter().all(has_majority);
+        debug_assert!(
+            !is_unfit
+                || voters
+                    .iter()
+                    .flatten()
+                    .any(|other| *other != node && self.0.contains_key(other)),
+            "{node} is unfit, but no other node can take over"
+        );
         // If some nodes find it quick, the fault may as well be with the others.
         (is_unfit || quick.is_empty()).then(|| Slowness {
             stage,

@@ -1,6 +1,16 @@
 //! Flushes the state of a group, and purges its log by the number, the size and the age of its entries.
 //!
 //! A purge only marks entries as deleted. `reclaim` removes them from the files.
+//!
+//! # Why it is safe
+//!
+//! After any crash, the rows on the disk and the log together have every entry:
+//!
+//! 1. Rows and the index of the last applied entry are written in one batch, so the rows on the disk are those of some entry.
+//! 2. The log is purged only up to that entry, as the database reports it for what it has flushed. The word of openraft about
+//!    its snapshot is not enough. No bound of size or age overrides this: a log that is too large is flushed first.
+//! 3. Followers, receivers of snapshots and the archive can only keep more. One that is given up needs a snapshot or a new
+//!    backup, and loses nothing.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -136,6 +146,10 @@ pub(crate) async fn maintain_log<M: Machine>(
         PURGE_ENTRIES_MIN.min(retention.snapshot_entries)
     };
     if up_to >= purged + entries_min {
+        debug_assert!(
+            up_to <= persisted,
+            "entry {up_to} is purged, but its rows may be lost"
+        );
         consensus.trigger_purge(up_to).await;
     }
 }

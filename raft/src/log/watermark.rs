@@ -113,6 +113,7 @@ impl WatermarkFile {
 
     /// Stores up to where the log has just been synced. A new vote is durable on return.
     pub fn store(&mut self, mark: Watermark) -> io::Result<()> {
+        debug_assert!(mark.votes >= self.votes, "the watermark forgets a vote");
         let has_new_vote = mark.votes > self.votes;
         self.write(mark)?;
         if has_new_vote || self.last_sync.elapsed() >= SYNC_EVERY {

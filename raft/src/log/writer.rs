@@ -1,7 +1,14 @@
 //! The thread that writes the log: it collects operations of all groups, and writes and syncs them as one batch.
 //!
-//! Nothing completes before the sync that covers it. The first error ends the process,
-//! since the page cache cannot be trusted after a failed sync.
+//! # Why it is safe
+//!
+//! A node never forgets an entry or a vote that it has acknowledged, unless it refuses to start:
+//!
+//! 1. Operations are written in their order, and nothing completes before the sync that covers it. Only a purge need not wait,
+//!    because its loss makes the log longer.
+//! 2. The first error ends the process, since the page cache cannot be trusted after a failed sync.
+//! 3. The watermark is stored after the sync, so it never claims too much. A log that is shorter has lost synced data, and not
+//!    only a torn end.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -64,6 +71,10 @@ impl Worker for LogWriter {
 
     fn run(&mut self, first: Job, queue: &mut JobQueue<Job>) -> bool {
         let jobs = take_jobs(first, queue);
+        debug_assert!(
+            jobs.is_sorted_by_key(|job| job.ticket.0),
+            "operations on the log overtake each other"
+        );
         match self.write_and_sync(&jobs) {
             Ok(()) => {
                 self.complete(jobs);

@@ -1,4 +1,16 @@
 //! How workers attach, get leases, and lose or return them.
+//!
+//! # Why it is safe
+//!
+//! No step and no run has two leases, and no outcome of an old attempt replaces that of a newer one:
+//!
+//! 1. A lease is a field of its run, which only `apply` changes. It grants one only where there is none.
+//! 2. A fence is the incarnation of the partition and the place of the grant in the log. So fences grow, whoever leads, and
+//!    also after a recovery that has lost entries.
+//! 3. Every command of a worker names its fence. It counts only under that lease, or as the late report of a lost attempt that
+//!    no other has followed.
+//!
+//! `leader::heartbeats` says why an attempt has really stopped when its lease ends.
 
 pub mod attach;
 pub mod expire_leases;

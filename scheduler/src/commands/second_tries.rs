@@ -2,11 +2,17 @@
 //!
 //! > A second try inherits what the first has left standing, and does not recognize it by position alone.
 //!
-//! When a try has ended, `collect` reads its *leftovers* from its journal, and they are stored as rows. The next try
-//! `claim`s them, each once and in order. A claim deletes the row, and writes the inherited key or ID into the journal.
-//! So the journal of that try says everything that it leaves in turn, and what it has not claimed is simply still there.
+//! The first try of anything stores and reads none of the rows that this needs.
 //!
-//! The first try of anything stores and reads none of these rows.
+//! # Why it is safe
+//!
+//! No effect that stands is repeated under a new key, and no two calls share one key:
+//!
+//! 1. When a try has ended, `collect` reads its *leftovers* from its journal, and they are stored as rows.
+//! 2. The next try `claim`s a leftover only with a call that repeats it. If a call may repeat one that it does not match, the
+//!    run pauses until a person says which (`choice`).
+//! 3. A claim uses up the row and writes the inherited key or ID into the journal, in one command. So nothing is inherited twice.
+//! 4. The journal of that try says everything that it leaves in turn, and what it has not claimed is simply still there.
 
 pub mod children;
 pub mod choice;

@@ -2,6 +2,15 @@
 //!
 //! A session has one lease term for all of its leases. It expires if `Sessions` records no heartbeat in that time. An
 //! attempt may have heartbeats of its own, which `LeaseWatch` follows.
+//!
+//! # Why it is safe
+//!
+//! A worker has stopped its steps before another one gets them:
+//!
+//! 1. It counts its term from the moment at which it sent the last heartbeat that was echoed, and stops a margin before the end.
+//! 2. The leader counts from the later moment at which it got that heartbeat, and allows for a faster clock (`clock_rate`).
+//! 3. It echoes nothing after it has proposed the expiry, which may still be applied whatever it hears of that proposal.
+//! 4. It echoes only shortly after a quorum has acknowledged it. So a deposed leader extends a term by less than the margin.
 
 use super::{LeaderCore, Output};
 use crate::ids::{Fence, SessionId};
@@ -59,6 +68,10 @@ impl LeaderCore {
         let has_fresh_quorum = ack_age_ms < self.times.election_lease_ms;
         let may_echo = self.epoch.is_some() && has_fresh_quorum && self.view.has_session(session);
         if may_echo && self.sessions.record_heartbeat(session, mono) {
+            debug_assert!(
+                !self.is_expiring(session),
+                "a session that expires is renewed"
+            );
             self.outputs.push(Output::Echo { session, number });
         }
     }

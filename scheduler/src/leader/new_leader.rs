@@ -1,7 +1,14 @@
 //! How a new leader takes over the sessions and leases of all workers, and how the old one gives them up.
 //!
-//! They are rows, so they outlive a leader. Only that leader knew the times of the last heartbeats, so each session gets
-//! a whole lease term under the new one.
+//! # Why it is safe
+//!
+//! No lease ends early at a failover, and no two leaders decide at a time:
+//!
+//! 1. Sessions and leases are rows, so they outlive a leader.
+//! 2. Only that leader knew the times of the last heartbeats, so each session gets a whole lease term under the new one.
+//! 3. A node acts as leader only once it has applied its own `BecomeLeader`, and so all earlier entries. The index of that
+//!    entry is its epoch.
+//! 4. `apply` ignores the commands of a leader with another epoch. So the proposals of an earlier one can be forgotten.
 
 use std::sync::Arc;
 
@@ -27,16 +34,20 @@ impl LeaderCore {
     /// Begins a new lease term for a session. If its expiry was proposed, that may still be
     /// applied, so its heartbeats must not be echoed again.
     pub(super) fn renew_session(&mut self, session: SessionId, mono: u64) {
-        let expiry = Proposal::ExpireSession(session);
-        let is_expiring = self.failed_expiries.contains(&session)
-            || self.proposals.values().any(|proposal| *proposal == expiry);
-        if !is_expiring {
+        if !self.is_expiring(session) {
             self.sessions.renew(session, mono);
         }
     }
 
+    pub(super) fn is_expiring(&self, session: SessionId) -> bool {
+        let expiry = Proposal::ExpireSession(session);
+        self.failed_expiries.contains(&session)
+            || self.proposals.values().any(|proposal| *proposal == expiry)
+    }
+
     /// Lets this node act as leader, because it has applied its own `BecomeLeader`.
     pub(super) fn begin_epoch(&mut self, epoch: Epoch, mono: u64) {
+        debug_assert!(self.epoch <= Some(epoch), "an earlier epoch begins again");
         self.epoch = Some(epoch);
         self.proposals.clear();
         self.failed_expiries.clear();

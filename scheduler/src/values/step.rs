@@ -183,6 +183,10 @@ impl Attempts {
     pub fn grant_lease(&mut self, session: SessionId, fence: Fence, now: Timestamp) {
         debug_assert!(self.lease().is_none(), "a step gets a second lease");
         debug_assert!(
+            self.lost.is_none_or(|lost| lost.fence < fence),
+            "an attempt gets an old fence"
+        );
+        debug_assert!(
             !self.is_held(),
             "an attempt begins although a person has to decide"
         );

@@ -2,6 +2,17 @@
 //!
 //! The follower that notices this asks the other voters how long their logs are, and tells the one with the longest
 //! to start an election. Both are calls that every release answers: a pre-vote, and a transfer of the leadership.
+//!
+//! # Why it is safe
+//!
+//! A takeover only makes an election begin earlier:
+//!
+//! 1. A pre-vote changes nothing, and the election that follows is an ordinary one of Raft. So a wrong suspicion costs a term,
+//!    and never a committed entry.
+//! 2. The old leader may still be alive. It serves no read without a majority, and the margin of workers covers the leases
+//!    that it still renews.
+//! 3. The candidate has the longest log of a majority, so it can win. It accepts only while it has the vote that it has
+//!    reported, so several followers cause one election.
 
 mod choice;
 
@@ -49,6 +60,10 @@ impl Consensus {
                 Choice::Replaced => return,
                 // The same choice means that the call is still on its way.
                 Choice::Elect { candidate, vote } if last_choice != Some(choice) => {
+                    debug_assert!(
+                        choice::has_longest_log(candidate, &voters),
+                        "{candidate} is to be elected with a short log"
+                    );
                     last_choice = self.start_election(candidate, vote).await.then_some(choice);
                 }
                 Choice::Elect { .. } | Choice::Wait => {}

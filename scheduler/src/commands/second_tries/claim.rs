@@ -76,6 +76,10 @@ pub fn claim<R: Rows>(
         warn_of_other_child(run, &call, &search.others);
     }
     if let Some((number, leftover)) = search.repeated {
+        debug_assert_eq!(
+            leftover.call.name, call.name,
+            "a call inherits from another step"
+        );
         claim.leftover = if children::cannot_start(context, operation, &leftover)? {
             Some(Arc::unwrap_or_clone(leftover)) // it stays for the next try
         } else {

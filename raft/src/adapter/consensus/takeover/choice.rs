@@ -75,6 +75,13 @@ fn can_win(candidate: NodeId, voters: &[Voter], sets: &[BTreeSet<NodeId>]) -> bo
     is_quorum(sets, &supporters)
 }
 
+pub(super) fn has_longest_log(node: NodeId, voters: &[Voter]) -> bool {
+    let longest = voters.iter().map(|voter| voter.last).max();
+    voters
+        .iter()
+        .any(|voter| voter.node == node && Some(voter.last) == longest)
+}
+
 pub(super) fn is_quorum(sets: &[BTreeSet<NodeId>], voters: &[Voter]) -> bool {
     sets.iter().all(|set| {
         let members = voters.iter().filter(|voter| set.contains(&voter.node));

@@ -1,4 +1,12 @@
 //! Installs a received snapshot: its rows replace those of the group.
+//!
+//! # Why it is safe
+//!
+//! After a crash at any step, the group has either the old rows or the new ones:
+//!
+//! 1. The new rows get a generation of their own, which nothing reads yet.
+//! 2. One write changes the pointer, which has the generation, the last applied entry and the members.
+//! 3. The old generation is deleted only after that pointer is flushed.
 
 use std::sync::Arc;
 
@@ -14,8 +22,7 @@ use crate::state::snapshot::SnapshotMeta;
 use crate::state::snapshot_staging::Staged;
 
 impl<M: Machine> Applier<M> {
-    /// Switches to the rows of a received snapshot. After a crash at any step the group
-    /// has either the old rows or the new ones.
+    /// Switches to the rows of a received snapshot.
     pub(super) fn install(
         &mut self,
         meta: SnapshotMeta,
@@ -24,6 +31,11 @@ impl<M: Machine> Applier<M> {
         let (group, db) = (self.shared.group, Arc::clone(&self.shared.db));
         failpoints::reach("snapshot::received");
         let (generation, digest) = staged.ingest()?;
+        debug_assert_ne!(
+            generation,
+            self.shared.recent.read().pointer.generation,
+            "a snapshot is mixed with the rows that it replaces"
+        );
         failpoints::reach_at("install::ingested", db.rocks.path())?;
         let pointer = Pointer {
             generation,
