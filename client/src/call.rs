@@ -53,7 +53,7 @@ pub(crate) use in_process::{InProcess, as_attempt, attempt_of};
 pub(crate) use known_nodes::is_same_address;
 pub(crate) use own_run::{in_step_of, is_own_run, warn_of_random_id_in_step};
 pub(crate) use waits::WaitSlot;
-pub(crate) use window::{CallKind, Place};
+pub(crate) use window::{CallKind, CallPermit};
 
 /// The time for a call, including all repetitions. An election takes a fraction of it.
 const CALL_WITHIN: Duration = Duration::from_secs(15);

@@ -8,7 +8,7 @@
 
 mod formats;
 mod offer;
-mod place;
+mod sample;
 mod tag;
 
 use std::{
@@ -23,7 +23,7 @@ use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 
 use offer::{Context, Offer};
-use place::{Phase, Place, Reason, Refusal};
+use sample::{Phase, Reason, Refusal, SampleNode};
 
 /// The number of requests after which the search gives up. A type with a hundred fields makes about ten thousand.
 const REQUESTS_MAX: usize = 50_000;
@@ -35,7 +35,7 @@ pub(crate) fn of<T: DeserializeOwned>() -> Shape {
 
 /// The shape of the input of a workflow, which also declares the formats of its texts.
 pub(crate) fn of_input<T: DeserializeOwned>() -> Shape {
-    let describe = |root: &mut Place| {
+    let describe = |root: &mut SampleNode| {
         let checked = root.shape();
         formats::find(&read::<T>, root);
         Shape {
@@ -59,19 +59,19 @@ pub(crate) fn text_of<T: DeserializeOwned + 'static>() -> String {
 }
 
 /// Offers a value to the type.
-type Read<'a> = &'a dyn Fn(&mut Place, &Context<'_>) -> Result<(), Refusal>;
+type Read<'a> = &'a dyn Fn(&mut SampleNode, &Context<'_>) -> Result<(), Refusal>;
 
-fn read<T: DeserializeOwned>(place: &mut Place, context: &Context<'_>) -> Result<(), Refusal> {
+fn read<T: DeserializeOwned>(place: &mut SampleNode, context: &Context<'_>) -> Result<(), Refusal> {
     let read = || T::deserialize(Offer { place, context }).map(drop);
     catch_unwind(AssertUnwindSafe(read)).unwrap_or_else(|_| Err(Reason::Other.into()))
 }
 
-fn explore(read: Read<'_>, describe: fn(&mut Place) -> Shape) -> Option<Shape> {
+fn explore(read: Read<'_>, describe: fn(&mut SampleNode) -> Shape) -> Option<Shape> {
     // A type may panic at a sample that it never gets from users. That must not end the process.
     if cfg!(panic = "abort") {
         return None;
     }
-    let (mut root, requests) = (Place::default(), Cell::new(0));
+    let (mut root, requests) = (SampleNode::default(), Cell::new(0));
     if find_samples(read, &mut root, &requests).is_none() {
         return (requests.get() <= REQUESTS_MAX).then(|| root.shape_of_tags());
     }
@@ -80,7 +80,7 @@ fn explore(read: Read<'_>, describe: fn(&mut Place) -> Shape) -> Option<Shape> {
 }
 
 /// Offers samples until the type has read a whole value. None: no sample fits.
-fn find_samples(read: Read<'_>, root: &mut Place, requests: &Cell<usize>) -> Option<()> {
+fn find_samples(read: Read<'_>, root: &mut SampleNode, requests: &Cell<usize>) -> Option<()> {
     let learning = Context::new(requests, REQUESTS_MAX, Phase::Learning);
     while let Err(refusal) = read(root, &learning) {
         let refusal = root.try_next_sample(refusal, Phase::Learning);
@@ -99,7 +99,7 @@ fn find_samples(read: Read<'_>, root: &mut Place, requests: &Cell<usize>) -> Opt
 }
 
 /// Offers a wrong value in each place, and notes where the type accepts it.
-fn test_places(read: Read<'_>, root: &mut Place, requests: &Cell<usize>) {
+fn test_places(read: Read<'_>, root: &mut SampleNode, requests: &Cell<usize>) {
     let testing = Context::new(requests, REQUESTS_MAX, Phase::Testing);
     for nth in 0.. {
         let Some(place) = root.nth(nth) else {
@@ -120,7 +120,7 @@ fn test_places(read: Read<'_>, root: &mut Place, requests: &Cell<usize>) {
 /// Offers an unknown name to an enum. If it refuses that, offers the name of each variant.
 fn test_variants(
     read: Read<'_>,
-    root: &mut Place,
+    root: &mut SampleNode,
     nth: usize,
     testing: &Context<'_>,
 ) -> Option<()> {

@@ -19,8 +19,8 @@ mod create;
 mod error;
 mod hangs;
 pub mod jobs;
+mod location;
 mod manifest;
-mod place;
 mod prune;
 mod replay;
 mod repository;
@@ -41,14 +41,14 @@ pub use assemble::RestoreReport;
 pub use copies::{Copies, NewRun, add_copies};
 pub use create::{Occasion, Progress};
 pub use error::BackupError;
+pub(crate) use location::{backups_around, proxy_for};
 pub use manifest::{Manifest, list};
-pub(crate) use place::{backups_around, proxy_for};
 pub use repository::Repository;
 pub(crate) use restore::is_incomplete;
 pub use restore::{Wanted, has_data, restore};
 pub use verify::{Verified, verify};
 
-pub use crate::settings::backups::{Place, S3Settings};
+pub use crate::settings::backups::{BackupLocation, S3Settings};
 
 /// Runs `work` on a thread that may wait for a disk.
 async fn blocking<T: Send + 'static>(

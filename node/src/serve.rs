@@ -67,10 +67,10 @@ use crate::{
         forward::Forwarder,
         http::Http,
         memory::WorkerMemory,
-        places::WaitingPlaces,
         probe, relay,
         scans::Scans,
         sign_in,
+        wait_permits::WaitingCalls,
     },
     backup::{jobs::Backups, schedule},
     diagnostics::{logs, spans},
@@ -586,7 +586,7 @@ impl Node {
     }
 
     /// The places of the calls that wait at this node. This is for tests.
-    pub fn places(&self) -> &WaitingPlaces {
+    pub fn places(&self) -> &WaitingCalls {
         &self.api.places
     }
 }
@@ -618,7 +618,7 @@ fn new_api(
         settings: settings.clone(),
         lease: settings.lease,
         worker_memory: WorkerMemory::default(),
-        places: WaitingPlaces::new(system::connections_allowed()),
+        places: WaitingCalls::new(system::connections_allowed()),
         scans: Scans::default(),
         stop_margin: settings.profile.lease() + STOP_MARGIN_ABOVE_LEASE,
         api_address: settings.api_address(addresses.api),

@@ -5,7 +5,7 @@ from typing import Any
 from ._context import warn_once
 from ._errors import Fail
 from ._host import wire
-from ._places import describe, text_of
+from ._source_lines import describe, text_of
 from ._values import BadValue, converter_for, decode, send
 
 _SENT = frozenset({"code", "message"})

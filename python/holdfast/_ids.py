@@ -4,7 +4,7 @@ from typing import overload
 from uuid import UUID, uuid4
 
 from ._context import current_attempt, warn_once
-from ._places import place_of
+from ._source_lines import source_line_of
 
 Id = str | int | UUID
 """The ID of a run or of a request, a tenant, or the name of a key. An integer or a `UUID` stands for its text."""
@@ -29,7 +29,7 @@ def random_request_id(request: str) -> str:
     attempt = current_attempt.get()
     if attempt and not attempt._has_ended:
         warn_once(
-            f"step {attempt.step} sends request {request} without an ID at {place_of()}, so a retry of the step sends "
+            f"step {attempt.step} sends request {request} without an ID at {source_line_of()}, so a retry of the step sends "
             "it again; use cx.request in the workflow, or an ID made from attempt.idempotency_key"
         )
     return str(uuid4())

@@ -13,7 +13,7 @@ from ._host import wire
 from ._ids import Id, id_text
 from ._inputs import T
 from ._names import name_in
-from ._places import place_of
+from ._source_lines import source_line_of
 from ._time import Duration, ms
 
 if TYPE_CHECKING:
@@ -344,13 +344,13 @@ def warn_of_unknown(what: str, options: Mapping[str, Any], known: type, *more: s
     """The host refuses most unknown options, but not one that is None, or that has the name of one of its fields."""
     for name in options:
         if name not in known.__annotations__ and name not in more:
-            warn_once("%s at %s has no option %s", what, place_of(), name)
+            warn_once("%s at %s has no option %s", what, source_line_of(), name)
 
 
 def warn_of_lost_option(decorator: str, option: str) -> None:
     """Open runs have recorded the name and the version that the code gets without the option, so it cannot apply."""
     advice = f"write {decorator}({option}=…)(function), with all options in the first call"
-    warn_once("the option %s at %s has no effect; %s", option, place_of(), advice)
+    warn_once("the option %s at %s has no effect; %s", option, source_line_of(), advice)
 
 
 def required(what: str, value: T) -> T:
@@ -423,7 +423,7 @@ def check_batch_filter(filters: RunFilter) -> None:
     empty = [name for name, value in filters.items() if value is None or value is False or value == {}]
     if not empty:
         return
-    problem = f"the filter {' and '.join(empty)} of the batch at {place_of()} has no value that narrows it"
+    problem = f"the filter {' and '.join(empty)} of the batch at {source_line_of()} has no value that narrows it"
     if len(empty) == len(filters):
         raise ValueError(f"{problem}, so it would select all runs; pass no filter if you mean them")
     warn_once("%s, so only the other filters select its runs", problem)
@@ -441,5 +441,5 @@ def choice_for_host(same_as: int | None, *, as_new: bool) -> wire.ResumeChoice |
 
 def restart_for_host(step: str | None, *, from_failure: bool) -> wire.Restart:
     if step is not None and from_failure:
-        warn_once("the option from_failure has no effect at %s, because the restart names a step", place_of())
+        warn_once("the option from_failure has no effect at %s, because the restart names a step", source_line_of())
     return {"step": step, "from_failure": from_failure}

@@ -22,8 +22,8 @@ const KEPT_FOR: Millis = Millis::from_secs(90 * 24 * 3600);
 /// How many old records a new one deletes. More than one, so that their number falls again.
 const DELETED_MAX: usize = 4;
 
-/// The time of a record on the steady clock, and its position. A page begins after such a place.
-pub type Place = (Timestamp, CommandPosition);
+/// The time of a record on the steady clock, and its position. A page begins after it.
+pub type RecordPosition = (Timestamp, CommandPosition);
 
 /// Applies the command, and records its change if there is any.
 pub fn apply_audited<R: Rows>(
@@ -140,9 +140,9 @@ pub fn hide_runs<R: Rows>(
 /// A page of the changes of the cluster, and of runs by hand, with the newest first.
 pub fn list<R: ReadRows + ?Sized>(
     rows: &R,
-    after: Option<Place>,
+    after: Option<RecordPosition>,
     limit: usize,
-) -> Result<Vec<(Place, AuditRecord)>, Fault> {
+) -> Result<Vec<(RecordPosition, AuditRecord)>, Fault> {
     let range = match after {
         Some((at, position)) => {
             let last = Key::Audit(NewestFirst::from_time(at), position);

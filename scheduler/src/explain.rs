@@ -21,7 +21,7 @@ use crate::{
     effect::Needs,
     entry::Work,
     ids::{LimitName, Name, OperationNo, Protocol, RunId, SerialKey, SessionId, Ticket, Version},
-    memory_indexes::{MemoryIndexes, Places},
+    memory_indexes::{MemoryIndexes, UsedSlots},
     reply::End,
     rows::{Fault, ReadRows, TypedRows},
     time::{Millis, Timestamp, format_span},
@@ -47,7 +47,7 @@ pub trait Queues {
     fn queue_position(&self, limit: &LimitName, place: QueuePlace) -> Option<usize>;
     fn serial_position(&self, key: &SerialKey, ticket: Ticket) -> Option<usize>;
     fn first_of_key(&self, key: &SerialKey) -> Option<RunId>;
-    fn places(&self, session: SessionId) -> Places;
+    fn places(&self, session: SessionId) -> UsedSlots;
     /// The steps and undos that a session has executed for the longest time.
     fn oldest_attempts(&self, session: SessionId, max: usize) -> Vec<Work>;
 
@@ -74,7 +74,7 @@ impl Queues for MemoryIndexes {
     fn first_of_key(&self, key: &SerialKey) -> Option<RunId> {
         self.first_of_key(key)
     }
-    fn places(&self, session: SessionId) -> Places {
+    fn places(&self, session: SessionId) -> UsedSlots {
         places_of(self, session)
     }
     fn oldest_attempts(&self, session: SessionId, max: usize) -> Vec<Work> {

@@ -47,7 +47,7 @@ pub struct MemoryIndexes {
     /// The live leases of each session, the oldest first.
     pub leases: BTreeMap<SessionId, BTreeMap<Fence, (Work, LiveLease)>>,
     /// The places that these leases take at each worker.
-    pub places: BTreeMap<SessionId, Places>,
+    pub places: BTreeMap<SessionId, UsedSlots>,
     /// The steps that wait for each limit. The leader finds those that may pass without reading their runs, each of
     /// which may have a thousand other steps.
     pub limit_queues: BTreeMap<LimitName, LimitQueue>,
@@ -71,13 +71,13 @@ pub struct MemoryIndexes {
 
 /// What counts against the capacity of a worker.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Places {
+pub struct UsedSlots {
     pub attempts: u32,
     /// Each keeps a place for the step that its function may request (`Run::idle_driver`).
     pub idle_drivers: u32,
 }
 
-impl Places {
+impl UsedSlots {
     /// The places in use, as operators see them. A worker without a capacity keeps none for its drivers.
     pub fn in_use(self, capacity: Option<Capacity>) -> u32 {
         self.attempts + capacity.map_or(0, |capacity| self.idle_drivers + capacity.stopping)
@@ -257,7 +257,7 @@ impl MemoryIndexes {
             }
         }
         if !matches!(work, Work::Run(_)) {
-            self.change_places(session, |places| places.attempts -= 1);
+            self.change_slots(session, |places| places.attempts -= 1);
         }
         effects.push(Effect::LeaseEnded {
             work,
@@ -269,7 +269,7 @@ impl MemoryIndexes {
 
     fn add_lease(&mut self, work: Work, lease: LiveLease, effects: &mut Vec<Effect>) {
         if !matches!(work, Work::Run(_)) {
-            self.change_places(lease.session, |places| places.attempts += 1);
+            self.change_slots(lease.session, |places| places.attempts += 1);
         }
         effects.push(Effect::LeaseBegan {
             work: work.clone(),
@@ -284,17 +284,17 @@ impl MemoryIndexes {
 
     fn update_idle_drivers(&mut self, old: Option<&Run>, new: Option<&Run>) {
         if let Some(session) = old.and_then(Run::idle_driver) {
-            self.change_places(session, |places| places.idle_drivers -= 1);
+            self.change_slots(session, |places| places.idle_drivers -= 1);
         }
         if let Some(session) = new.and_then(Run::idle_driver) {
-            self.change_places(session, |places| places.idle_drivers += 1);
+            self.change_slots(session, |places| places.idle_drivers += 1);
         }
     }
 
-    fn change_places(&mut self, session: SessionId, change: impl FnOnce(&mut Places)) {
+    fn change_slots(&mut self, session: SessionId, change: impl FnOnce(&mut UsedSlots)) {
         let places = self.places.entry(session).or_default();
         change(places);
-        if *places == Places::default() {
+        if *places == UsedSlots::default() {
             self.places.remove(&session);
         }
     }

@@ -2,7 +2,7 @@
 
 import { ChildFailed, type Fail, SENDS_DETAILS, StepFailed, setDetails } from "./errors.ts";
 import { warnOnce } from "./log.ts";
-import { textOf } from "./places.ts";
+import { textOf } from "./source-lines.ts";
 import { BadValue, decode, encode } from "./values/index.ts";
 
 /** The properties of every error, and those that this package gives to the failures of requests. */

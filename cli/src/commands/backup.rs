@@ -3,7 +3,7 @@
 use std::{path::PathBuf, pin::pin, sync::atomic::Ordering, time::Duration};
 
 use holdfast::{Client, wire};
-use holdfast_node::backup::{self, BackupError, Manifest, Place, Repository, S3Settings};
+use holdfast_node::backup::{self, BackupError, BackupLocation, Manifest, Repository, S3Settings};
 use serde_json::{Value, json};
 
 use crate::{
@@ -30,7 +30,7 @@ pub enum Backup {
     Create {
         /// Folder or s3://BUCKET/PREFIX, as the node reaches it [default: backup.to of the cluster]
         #[arg(long, value_name = "PLACE", value_parser = place)]
-        to: Option<Place>,
+        to: Option<BackupLocation>,
         /// Id of the node that makes the backup; 0 for any
         #[arg(long, default_value_t = 0)]
         node: u64,
@@ -66,7 +66,7 @@ pub enum Backup {
 pub struct Source {
     /// Folder or s3://BUCKET/PREFIX [default: backup.to of the cluster]
     #[arg(long, value_name = "PLACE", value_parser = place)]
-    from: Option<Place>,
+    from: Option<BackupLocation>,
 }
 
 impl Source {
@@ -80,7 +80,7 @@ impl Source {
 }
 
 /// Reads a place. A relative folder is one on this machine.
-pub fn place(text: &str) -> Result<Place, String> {
+pub fn place(text: &str) -> Result<BackupLocation, String> {
     if text.contains("://") {
         return text.parse();
     }
@@ -92,15 +92,15 @@ pub fn place(text: &str) -> Result<Place, String> {
     }
     let folder = std::path::absolute(holdfast_proto::path::parse(text)?)
         .map_err(|cause| cause.to_string())?;
-    Ok(Place::Folder(folder))
+    Ok(BackupLocation::Folder(folder))
 }
 
-pub fn open(place: &Place) -> Result<Repository, Failure> {
+pub fn open(place: &BackupLocation) -> Result<Repository, Failure> {
     let opened = place.open(&S3Settings::from_environment());
     opened.map_err(Failure::error)
 }
 
-async fn place_of_cluster(client: &Client) -> Result<Place, Failure> {
+async fn place_of_cluster(client: &Client) -> Result<BackupLocation, Failure> {
     let settings = client.cluster_settings(wire::SettingsRequest {}).await?;
     let mut settings = settings.settings.into_iter();
     let setting = settings.find(|setting| setting.name == PLACE_SETTING && setting.is_set);
@@ -295,7 +295,7 @@ mod tests {
     #[test]
     fn a_relative_folder_is_one_on_this_machine() {
         let here = std::env::current_dir().unwrap().join("backups");
-        assert_eq!(place("backups"), Ok(Place::Folder(here)));
+        assert_eq!(place("backups"), Ok(BackupLocation::Folder(here)));
         assert!(place("ftp://x").is_err());
     }
 

@@ -3,7 +3,7 @@
 use std::{path::PathBuf, time::SystemTime};
 
 use holdfast_node::{
-    backup::{self, Place, RestoreReport},
+    backup::{self, BackupLocation, RestoreReport},
     storage::recovery::IfAtRisk,
 };
 use serde_json::json;
@@ -26,7 +26,7 @@ use crate::{
 pub struct Restore {
     /// Folder or s3://BUCKET/PREFIX with backups
     #[arg(long, value_name = "PLACE", value_parser = place)]
-    from: Place,
+    from: BackupLocation,
     /// Data folder of the node; it must be empty
     #[arg(long, value_name = "DIR")]
     data: PathBuf,

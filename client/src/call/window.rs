@@ -86,7 +86,7 @@ struct State {
 }
 
 /// The right to have one call in flight, with all its attempts.
-pub(crate) struct Place {
+pub(crate) struct CallPermit {
     /// `None` in a test cluster, which has no load.
     window: Option<Arc<Window>>,
     /// Whether it counts among the calls that wait for a result.
@@ -114,9 +114,9 @@ impl Caller {
         kind: CallKind,
         run: &str,
         would_wait: bool,
-    ) -> Result<Place, ClientError> {
+    ) -> Result<CallPermit, ClientError> {
         if self.is_in_process() {
-            return Ok(Place::new(None, would_wait));
+            return Ok(CallPermit::new(None, would_wait));
         }
         self.shared
             .windows
@@ -145,7 +145,7 @@ impl Window {
         })
     }
 
-    async fn take_place(self: Arc<Self>, would_wait: bool) -> Result<Place, ClientError> {
+    async fn take_place(self: Arc<Self>, would_wait: bool) -> Result<CallPermit, ClientError> {
         let may_wait = would_wait && self.admits_waiting_call();
         if !may_wait {
             match self.free.try_acquire() {
@@ -153,7 +153,7 @@ impl Window {
                 Err(_) => Box::pin(self.wait_for_place()).await?, // few calls need this large future
             }
         }
-        Ok(Place::new(Some(self), may_wait))
+        Ok(CallPermit::new(Some(self), may_wait))
     }
 
     fn admits_waiting_call(&self) -> bool {
@@ -233,7 +233,7 @@ impl Window {
     }
 }
 
-impl Place {
+impl CallPermit {
     fn new(window: Option<Arc<Window>>, is_waiting_call: bool) -> Self {
         Self {
             window,
@@ -290,7 +290,7 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for CallPermit {
     fn drop(&mut self) {
         let Some(window) = &self.window else { return };
         let mut state = window.state.lock();

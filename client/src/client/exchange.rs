@@ -17,7 +17,7 @@ use super::{
     request_error::RequestError,
 };
 use crate::{
-    call::{CallKind, Caller, Place, TRY_WITHIN},
+    call::{CallKind, CallPermit, Caller, TRY_WITHIN},
     error::ClientError,
     time::millis,
 };
@@ -61,7 +61,7 @@ impl LastRefusal {
 pub(super) struct Unsent {
     request: v1::SendRequest,
     /// Its place in the window of the client, if it has waited for one already.
-    place: Option<Place>,
+    place: Option<CallPermit>,
 }
 
 #[derive(Clone)]

@@ -7,7 +7,7 @@ use holdfast_proto::shape::Format;
 use super::{
     REQUESTS_MAX, Read,
     offer::Context,
-    place::{Phase, Place, Reason, Requested},
+    sample::{Phase, Reason, Requested, SampleNode},
 };
 
 /// Each format with a text that has it, and with a similar one that does not.
@@ -33,7 +33,7 @@ const SAMPLES: [(Format, &str, &str); 6] = [
 ];
 
 /// Notes the formats of all places that the shape describes.
-pub(super) fn find(read: Read<'_>, root: &mut Place) {
+pub(super) fn find(read: Read<'_>, root: &mut SampleNode) {
     let mut nth = 0;
     while let Some(place) = root.nth(nth) {
         // A type that reads its first sample, which is empty, reads any text.
@@ -65,7 +65,7 @@ fn formats_of(mut reads: impl FnMut(&'static str) -> bool) -> Vec<Format> {
     formats
 }
 
-fn reads_text(read: Read<'_>, root: &mut Place, nth: usize, text: &'static str) -> bool {
+fn reads_text(read: Read<'_>, root: &mut SampleNode, nth: usize, text: &'static str) -> bool {
     if let Some(place) = root.nth(nth) {
         place.offered_text = Some(text);
     }

@@ -11,7 +11,7 @@ use serde::{
 };
 
 use super::{
-    place::{LENGTHS, NUMBERS, Phase, Place, Reason, Refusal, Requested, TEXTS},
+    sample::{LENGTHS, NUMBERS, Phase, Reason, Refusal, Requested, SampleNode, TEXTS},
     tag,
 };
 
@@ -74,7 +74,7 @@ impl<'a> Context<'a> {
 
 /// Offers a sample value for one place.
 pub(super) struct Offer<'a> {
-    pub(super) place: &'a mut Place,
+    pub(super) place: &'a mut SampleNode,
     pub(super) context: &'a Context<'a>,
 }
 
@@ -357,7 +357,7 @@ fn range<'de, V: Visitor<'de>>(visitor: &V) -> Option<(i64, u64)> {
 
 /// Offers the fields that are known to be required, and then all fields.
 fn offer_fields<'de, V: Visitor<'de>>(
-    place: &mut Place,
+    place: &mut SampleNode,
     context: &Context<'_>,
     names: &'static [&'static str],
     visitor: V,
@@ -381,7 +381,7 @@ fn offer_fields<'de, V: Visitor<'de>>(
 }
 
 struct Fields<'a> {
-    place: &'a mut Place,
+    place: &'a mut SampleNode,
     context: &'a Context<'a>,
     /// The index after the field that was offered last.
     next: usize,
@@ -424,7 +424,7 @@ impl<'de> MapAccess<'de> for Fields<'_> {
 }
 
 struct Items<'a> {
-    place: &'a mut Place,
+    place: &'a mut SampleNode,
     context: &'a Context<'a>,
     next: usize,
     left: usize,
@@ -458,7 +458,7 @@ impl<'de> SeqAccess<'de> for Items<'_> {
 
 struct Variant<'a> {
     name: &'static str,
-    place: &'a mut Place,
+    place: &'a mut SampleNode,
     context: &'a Context<'a>,
 }
 

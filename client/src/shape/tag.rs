@@ -7,7 +7,7 @@ use std::{any::type_name, iter};
 use holdfast_proto::shape::Tag;
 use serde::de::{Expected, Visitor, value::MapDeserializer};
 
-use super::place::{Place, Reason, Refusal};
+use super::sample::{Reason, Refusal, SampleNode};
 
 /// A name that no variant has.
 pub(super) const UNKNOWN_WORD: &str = "no such variant";
@@ -32,7 +32,7 @@ pub(super) fn is_adjacent<'de, V: Visitor<'de>>(visitor: &V) -> bool {
 
 /// Offers an object without a tag, or with an unknown word once the field is known, and notes what the refusal says.
 pub(super) fn offer<'de, V: Visitor<'de>>(
-    place: &mut Place,
+    place: &mut SampleNode,
     visitor: V,
 ) -> Result<V::Value, Refusal> {
     let Some(tag) = &mut place.tag else {

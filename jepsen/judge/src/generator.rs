@@ -57,7 +57,7 @@ const FAULTS: [Fault; 5] = [
 
 /// Where an operation stands.
 #[derive(Clone, Copy, Default)]
-struct Place {
+struct Scope {
     depth: u32,
     is_handler: bool,
     /// The first entity that may get a request from here.
@@ -123,7 +123,7 @@ impl Generator {
 
     /// A send of a client would be a request that it does not wait for, so a run makes it.
     fn root(&mut self) -> Op {
-        let place = Place::default();
+        let place = Scope::default();
         match self.dice.random_range(0..3) {
             0 => self.op(Kind::Start, place),
             1 => Op {
@@ -148,13 +148,13 @@ impl Generator {
         }
     }
 
-    fn script(&mut self, place: Place) -> Vec<Op> {
+    fn script(&mut self, place: Scope) -> Vec<Op> {
         let length_max = if place.depth <= 1 { 4 } else { 2 };
         let length = self.dice.random_range(1..=length_max);
         (0..length).map(|_| self.any_op(place)).collect()
     }
 
-    fn any_op(&mut self, place: Place) -> Op {
+    fn any_op(&mut self, place: Scope) -> Op {
         let has_room = place.depth < DEPTH_MAX && self.last_label < OPERATIONS_MAX;
         let fits = |kind: &Kind| match kind {
             Kind::Pay | Kind::Sleep | Kind::Fail => true,
@@ -187,21 +187,21 @@ impl Generator {
         chosen.copied().collect()
     }
 
-    fn op(&mut self, kind: Kind, place: Place) -> Op {
+    fn op(&mut self, kind: Kind, place: Scope) -> Op {
         let mut op = self.plain(kind);
-        let inner = Place {
+        let inner = Scope {
             depth: place.depth + 1,
             is_top: false,
             ..place
         };
-        let branch = Place {
+        let branch = Scope {
             is_parallel: true,
             ..inner
         };
-        let own_run = Place {
+        let own_run = Scope {
             depth: inner.depth,
             is_top: true,
-            ..Place::default()
+            ..Scope::default()
         };
         match kind {
             Kind::Pay => self.fill_payment(&mut op),
@@ -209,7 +209,7 @@ impl Generator {
             Kind::Child => {
                 op.with = self.flags(&[Flag::Stamp, Flag::Retry, Flag::OwnId, Flag::Timeout]);
                 let free_entity = place.free_entity;
-                op.scripts = vec![self.script(Place {
+                op.scripts = vec![self.script(Scope {
                     free_entity,
                     ..own_run
                 })];
@@ -256,7 +256,7 @@ impl Generator {
         op.scripts = vec![(0..count).map(item).collect()];
     }
 
-    fn fill_message(&mut self, op: &mut Op, place: Place) {
+    fn fill_message(&mut self, op: &mut Op, place: Scope) {
         let (first, possible): (usize, &[Flag]) = if op.op == Kind::Send {
             (0, &[Flag::KeyName])
         } else {
@@ -267,11 +267,11 @@ impl Generator {
         let entity = (first + usize::from(self.dice.random_bool(0.2))).min(ENTITIES.len() - 1);
         ENTITIES[entity].clone_into(&mut op.name);
         op.with = self.flags(possible);
-        let mut script = self.script(Place {
+        let mut script = self.script(Scope {
             depth: place.depth,
             is_handler: true,
             free_entity: entity + 1,
-            ..Place::default()
+            ..Scope::default()
         });
         if op.has(Flag::Undo) && place.depth > 1 {
             // The undo takes back only the booking, so the handler does nothing else.

@@ -16,7 +16,7 @@ const LISTED_MAX: usize = 40;
 
 /// A command in the log. One entry may admit steps and then change their limit.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-struct Place {
+struct LogPosition {
     index: u64,
     slot: u32,
 }
@@ -24,14 +24,14 @@ struct Place {
 /// How a limit is set from some command on.
 #[derive(Debug, Clone, Copy, Default)]
 struct Setting {
-    from: Place,
+    from: LogPosition,
     rate: Option<Rate>,
     concurrency: Option<u32>,
 }
 
 impl Setting {
     /// What a group may admit. Of a limit for the whole cluster, that is its share, and the shares add up to the limit.
-    fn of(limit: &TapLimit, group: u32, from: Place) -> Self {
+    fn of(limit: &TapLimit, group: u32, from: LogPosition) -> Self {
         let share = |all: u32| match limit.partitions {
             Some(partitions) => (all + partitions - group) / partitions,
             None => all,
@@ -59,7 +59,7 @@ struct Rate {
 
 /// A step that a limit admitted.
 struct Admission<'a> {
-    place: Place,
+    place: LogPosition,
     /// The group clock in milliseconds.
     clock_ms: u64,
     run: &'a str,
@@ -111,7 +111,7 @@ fn settings<'a>(test: &TestRun<'a>, log: &GroupLog<'a>) -> BTreeMap<&'a str, Vec
         for command in commands.filter(|command| command.answer == "ok") {
             let is_set = command.kind == "set-limit";
             let (index, slot) = (*index, command.slot);
-            let from = Place { index, slot };
+            let from = LogPosition { index, slot };
             for limit in &command.limits {
                 let of_limit = settings.entry(&limit.name).or_default();
                 // A worker that attaches declares a limit only if it does not exist yet.
@@ -158,7 +158,7 @@ fn apply_families<'a>(
 
 /// The settings of a limit with a key. It has those of its family while it has none of its own.
 fn settings_of_member(own: &[Setting], of_family: &[Setting]) -> Vec<Setting> {
-    let changes: BTreeSet<Place> = own
+    let changes: BTreeSet<LogPosition> = own
         .iter()
         .chain(of_family)
         .map(|setting| setting.from)
@@ -191,7 +191,7 @@ fn settings_of_clients(test: &TestRun<'_>) -> BTreeMap<(u32, u64, u32), Setting>
             && let Some(at) = op.position
         {
             let setting = Setting {
-                from: Place::default(), // the log says where it applies
+                from: LogPosition::default(), // the log says where it applies
                 rate: rate.map(|count| Rate {
                     count,
                     per_ms: 1000,
@@ -231,7 +231,7 @@ impl<'a> Limit<'_, 'a> {
                 let admitted = command.admitted.iter();
                 let admitted = admitted.filter(|(run, entry)| self.applies_to(run, *entry));
                 admissions.extend(admitted.map(|(run, entry)| Admission {
-                    place: Place { index, slot },
+                    place: LogPosition { index, slot },
                     clock_ms: record.now,
                     run,
                     entry: *entry,

@@ -69,7 +69,7 @@ impl AuditApi {
         let limit = pages::page_size(request.page_size);
         // Every partition has a part of the records. The last one of each that was listed decides
         // where the next page begins.
-        let mut last = pages::audit_places(&request.page_token)?;
+        let mut last = pages::audit_positions(&request.page_token)?;
         let mut reply = v1::ListAuditReply::default();
         let mut found = Vec::new();
         for partition in self.0.partitions_for(Hop::First)? {

@@ -26,7 +26,7 @@ use super::{
 };
 use crate::{
     backup::{
-        BackupError, Occasion, Place,
+        BackupError, BackupLocation, Occasion,
         jobs::{Backups, Job},
         schedule::{self, LastBackup},
         trial,
@@ -66,7 +66,10 @@ pub(super) fn error_code(error: &BackupError) -> Code {
 
 impl BackupsApi {
     /// The node that makes the backup, and the place in the settings of the cluster.
-    async fn defaults(&self, partition: &Partition) -> Result<(u64, Option<Place>), Status> {
+    async fn defaults(
+        &self,
+        partition: &Partition,
+    ) -> Result<(u64, Option<BackupLocation>), Status> {
         let known = |rows: &SnapshotRows<'_, '_>| -> Result<_, Fault> {
             let substitute = backups::substitute(rows)?;
             Ok((
@@ -99,7 +102,7 @@ impl BackupsApi {
 
     /// Tries the place first, so that an operator soon learns of a storage that does not answer. A backup repeats its
     /// requests for longer.
-    async fn start(&self, request: &str, to: &Place) -> Result<Arc<Job>, Status> {
+    async fn start(&self, request: &str, to: &BackupLocation) -> Result<Arc<Job>, Status> {
         let tried = trial::new_place(&self.0, to).await;
         let started =
             tried.and_then(|()| Backups::start(&self.0, request, to, Occasion::Requested));
@@ -109,7 +112,7 @@ impl BackupsApi {
     async fn create_here(
         &self,
         request: &str,
-        to: &Place,
+        to: &BackupLocation,
     ) -> Result<Response<v1::CreateBackupReply>, Status> {
         let request = RequestId::new(request);
         let request = request.map_err(|problem| status::invalid("request_id", problem))?;
@@ -184,7 +187,7 @@ impl BackupsApi {
                 status::invalid("to", problem)
             })?,
             to => {
-                let to = to.parse::<Place>();
+                let to = to.parse::<BackupLocation>();
                 to.map_err(|problem| status::invalid("to", problem))?
             }
         };
@@ -225,7 +228,7 @@ impl BackupsApi {
         request: Request<v1::FindMarkRequest>,
     ) -> Result<Response<v1::FindMarkReply>, Status> {
         let v1::FindMarkRequest { place, mark } = request.into_inner();
-        let place = place.parse::<Place>();
+        let place = place.parse::<BackupLocation>();
         let place = place.map_err(|problem| status::invalid("place", problem))?;
         let found = trial::find_mark(&self.0, &place, &mark).await;
         let problem = found.err().map(|error| error.to_string());

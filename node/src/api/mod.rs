@@ -28,7 +28,6 @@ pub mod memory;
 mod outbound;
 mod pages;
 pub mod people;
-pub mod places;
 pub(crate) mod probe;
 mod propose;
 pub mod relay;
@@ -40,6 +39,7 @@ pub(crate) mod sign_in;
 pub mod status;
 pub mod steps;
 pub mod streams;
+pub mod wait_permits;
 mod waiting;
 pub mod waits;
 mod wide_names;
@@ -78,8 +78,8 @@ use access::{Access, Caller};
 use cluster::{diagnose::Diagnostics, membership_check::MembershipCheck};
 use forward::{Forwarder, Hop};
 use memory::WorkerMemory;
-use places::WaitingPlaces;
 use scans::Scans;
+use wait_permits::WaitingCalls;
 
 pub use forward::Call;
 
@@ -96,7 +96,7 @@ pub struct Api {
     pub settings: Settings,
     pub lease: LeaseSettings,
     pub worker_memory: WorkerMemory,
-    pub places: WaitingPlaces,
+    pub places: WaitingCalls,
     pub scans: Scans,
     /// How long before the end of its lease a worker stops its steps.
     pub stop_margin: std::time::Duration,

@@ -9,7 +9,7 @@ use tonic::Status;
 
 use holdfast_codec::keys;
 use holdfast_scheduler::{
-    audit_log::Place,
+    audit_log::RecordPosition,
     entry::NodeSecret,
     ids::{BatchPlace, OperationNo, RunId},
     rows::Key,
@@ -210,7 +210,7 @@ pub fn replays_start(token: &str) -> Result<(u32, Option<RunId>), Status> {
 
 /// The token of the next page of audit records: `partition:time:index:number`, once for each
 /// partition that has listed a record.
-pub fn audit_token(last: &BTreeMap<u32, Place>) -> String {
+pub fn audit_token(last: &BTreeMap<u32, RecordPosition>) -> String {
     let places = last
         .iter()
         .map(|(partition, (at, (index, number)))| format!("{partition}:{}:{index}:{number}", at.0));
@@ -218,7 +218,7 @@ pub fn audit_token(last: &BTreeMap<u32, Place>) -> String {
 }
 
 /// The last record of each partition on the previous pages.
-pub fn audit_places(token: &str) -> Result<BTreeMap<u32, Place>, Status> {
+pub fn audit_positions(token: &str) -> Result<BTreeMap<u32, RecordPosition>, Status> {
     let places = token.split(',').filter(|place| !place.is_empty());
     let places = places.map(|place| {
         let [partition, at, index, number] = split::<4>(place)?;
@@ -343,9 +343,9 @@ mod tests {
         let last = BTreeMap::from([(1, (Timestamp(17), (901, 2))), (3, (Timestamp(18), (7, 0)))]);
         let token = audit_token(&last);
         assert_eq!(token, "1:17:901:2,3:18:7:0");
-        assert_eq!(audit_places(&token).unwrap(), last);
-        assert_eq!(audit_places("").unwrap(), BTreeMap::new());
-        assert!(audit_places("1:17").is_err() && audit_places("1:17:x:0").is_err());
+        assert_eq!(audit_positions(&token).unwrap(), last);
+        assert_eq!(audit_positions("").unwrap(), BTreeMap::new());
+        assert!(audit_positions("1:17").is_err() && audit_positions("1:17:x:0").is_err());
     }
 
     #[test]

@@ -272,7 +272,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        backup::{Place, S3Settings},
+        backup::{BackupLocation, S3Settings},
         machine::Proposal,
         partitions::groups::GroupHandles,
         time::clock::{SystemClock, SystemEntropy},
@@ -339,7 +339,7 @@ mod tests {
         drop(is_applied.await.unwrap());
 
         let place = folder.path().join("backups");
-        let repository = Place::Folder(place.clone()).create(&S3Settings::default());
+        let repository = BackupLocation::Folder(place.clone()).create(&S3Settings::default());
         let mut archive = Archive {
             groups: Arc::clone(&groups),
             repository: repository.unwrap(),
@@ -376,7 +376,7 @@ mod tests {
                 payload: Bytes::new(),
             };
             let bytes = segment::encode(&[lost]);
-            let place = Place::Folder(folder.path().join(index.to_string()));
+            let place = BackupLocation::Folder(folder.path().join(index.to_string()));
             let repository = place.create(&S3Settings::default()).unwrap();
             let name = format!(
                 "log/{genesis}/1/{:020}-{index:020}-{}",
@@ -401,7 +401,7 @@ mod tests {
         let mut applied = replica.applied();
         drop(applied.wait_for(|applied| *applied > 0).await.unwrap());
         let group = replica.group().0;
-        let place = Place::Folder(folder.path().join("backups"));
+        let place = BackupLocation::Folder(folder.path().join("backups"));
         let repository = place.create(&S3Settings::default()).unwrap();
         let archive_all = async || {
             let opened = Archive::open(Arc::clone(&groups), repository.clone()).await;
@@ -438,7 +438,7 @@ mod tests {
     #[tokio::test]
     async fn the_segments_from_an_entry_on_include_the_one_that_contains_it() {
         let folder = tempfile::tempdir().unwrap();
-        let place = Place::Folder(folder.path().to_owned());
+        let place = BackupLocation::Folder(folder.path().to_owned());
         let repository = place.create(&S3Settings::default()).unwrap();
         for (first, last) in [(1, 100), (90, 200), (201, 300), (9_000_000, 9_000_100)] {
             let name = format!("log/g/1/{first:020}-{last:020}-abc");

@@ -354,12 +354,12 @@ impl Pace {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::backup::{Place, S3Settings, repository::digest_of};
+    use crate::backup::{BackupLocation, S3Settings, repository::digest_of};
 
     #[tokio::test]
     async fn a_disk_of_its_own_and_a_folder_of_a_file_server_count_as_empty() {
         let folder = tempfile::tempdir().unwrap();
-        let place = Place::Folder(folder.path().to_owned());
+        let place = BackupLocation::Folder(folder.path().to_owned());
         let repository = place.create(&S3Settings::default()).unwrap();
         let has_foreign = async || {
             let names = repository.top_level().await.unwrap();

@@ -9,7 +9,7 @@ use tokio::{sync::watch, time::timeout};
 use holdfast_scheduler::time::Timestamp;
 
 use super::{
-    BackupError, Manifest, Occasion, Place, Progress, S3Settings, blocking,
+    BackupError, BackupLocation, Manifest, Occasion, Progress, S3Settings, blocking,
     create::create,
     prune::delete_partial_files,
     schedule::{self, LastBackup},
@@ -44,7 +44,7 @@ pub(super) struct Problems {
 /// A backup that is being made, or that has ended.
 pub struct Job {
     request: String,
-    pub to: Place,
+    pub to: BackupLocation,
     occasion: Occasion,
     /// The group clock, as far as this node knows it.
     pub begun: Timestamp,
@@ -115,7 +115,7 @@ impl Backups {
     pub fn start(
         api: &Arc<Api>,
         request: &str,
-        to: &Place,
+        to: &BackupLocation,
         occasion: Occasion,
     ) -> Result<Arc<Job>, BackupError> {
         let mut newest = api.backups.newest.lock();

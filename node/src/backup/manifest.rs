@@ -283,7 +283,7 @@ pub async fn list(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::backup::{Place, S3Settings};
+    use crate::backup::{BackupLocation, S3Settings};
 
     fn manifest() -> Manifest {
         Manifest {
@@ -327,7 +327,7 @@ mod tests {
     #[tokio::test]
     async fn a_damaged_manifest_does_not_prevent_the_next_backup() {
         let folder = tempfile::tempdir().unwrap();
-        let place = Place::Folder(folder.path().to_owned());
+        let place = BackupLocation::Folder(folder.path().to_owned());
         let repository = place.create(&S3Settings::default()).unwrap();
         repository.put_manifest(&manifest()).await.unwrap();
         let later = "backups/20261221T150000Z-1a2b3c4d";
@@ -340,7 +340,7 @@ mod tests {
     #[tokio::test]
     async fn of_two_backups_of_one_second_the_one_with_more_entries_is_the_newest() {
         let folder = tempfile::tempdir().unwrap();
-        let place = Place::Folder(folder.path().to_owned());
+        let place = BackupLocation::Folder(folder.path().to_owned());
         let repository = place.create(&S3Settings::default()).unwrap();
         let ids = ["20261220T150000Z-ffffffff", "20261220T150000Z-00000000"];
         for (index, id) in (1..).zip(ids) {
@@ -357,10 +357,12 @@ mod tests {
         let parent = tempfile::tempdir().unwrap();
         let folder = parent.path().join("backups");
         let s3 = S3Settings::default();
-        let repository = Place::Folder(folder.clone()).create(&s3).unwrap();
+        let repository = BackupLocation::Folder(folder.clone()).create(&s3).unwrap();
         repository.put_manifest(&manifest()).await.unwrap();
         assert_eq!(repository.ids().await.unwrap(), [manifest().id]);
-        let above = Place::Folder(parent.path().to_owned()).open(&s3).unwrap();
+        let above = BackupLocation::Folder(parent.path().to_owned())
+            .open(&s3)
+            .unwrap();
         let refused = above.ids().await.unwrap_err().to_string();
         let right = format!("but {} is", folder.display());
         assert!(refused.contains(&right), "{refused}");

@@ -11,7 +11,7 @@ use std::{
 use holdfast_scheduler::time::Timestamp;
 
 use super::{
-    BackupError, Manifest, Place, Repository, archive, blocking, list,
+    BackupError, BackupLocation, Manifest, Repository, archive, blocking, list,
     repository::{FOLDERS, Listed},
 };
 use crate::time::clock::millis;
@@ -105,8 +105,8 @@ async fn delete_incomplete(
 
 /// Deletes what killed nodes have left of the files that they were writing. Backups do not need this, so a failure is
 /// only logged. A bucket shows no such files, and deletes them by its own rules.
-pub(super) async fn delete_partial_files(place: &Place, now: Timestamp) {
-    let Place::Folder(folder) = place.clone() else {
+pub(super) async fn delete_partial_files(place: &BackupLocation, now: Timestamp) {
+    let BackupLocation::Folder(folder) = place.clone() else {
         return;
     };
     let deleted = blocking(move || -> io::Result<usize> {
@@ -213,7 +213,7 @@ mod tests {
         for name in ["abc", "abc#1", "abc#note"] {
             fs::write(files.join(name), "x").unwrap();
         }
-        let place = Place::Folder(folder.path().to_owned());
+        let place = BackupLocation::Folder(folder.path().to_owned());
         let written = fs::metadata(files.join("abc#1")).unwrap().modified();
         let written = written.unwrap().duration_since(UNIX_EPOCH).unwrap();
         let written_unix_ms = u64::try_from(written.as_millis()).unwrap();
@@ -229,7 +229,7 @@ mod tests {
     async fn an_old_backup_is_deleted_with_everything_that_no_other_one_needs_and_not_by_a_jump_of_the_clock()
      {
         let folder = tempfile::tempdir().unwrap();
-        let place = Place::Folder(folder.path().to_owned());
+        let place = BackupLocation::Folder(folder.path().to_owned());
         let repository = place.create(&S3Settings::default()).unwrap();
         let segment = |first: u64, last: u64| format!("{first:020}-{last:020}-abc");
         let (useless, needed) = (segment(1, 20), segment(15, 30));
@@ -268,7 +268,7 @@ mod tests {
     #[tokio::test]
     async fn a_backup_that_was_made_in_the_meantime_and_has_lost_a_file_is_deleted_and_no_other() {
         let folder = tempfile::tempdir().unwrap();
-        let place = Place::Folder(folder.path().to_owned());
+        let place = BackupLocation::Folder(folder.path().to_owned());
         let repository = place.create(&S3Settings::default()).unwrap();
         let content = Bytes::from_static(b"x");
         repository.put("files/stored", content).await.unwrap();

@@ -129,7 +129,7 @@ mod tests {
     use holdfast_raft::{GroupId, state::DetachedState};
 
     use super::*;
-    use crate::backup::{Place, S3Settings};
+    use crate::backup::{BackupLocation, S3Settings};
 
     #[tokio::test]
     async fn a_backup_can_be_restored_as_it_is_if_the_log_after_it_is_missing_or_damaged() {
@@ -142,7 +142,7 @@ mod tests {
     /// `first`.
     async fn assert_restored_without_log(first: u64, problem: &str) {
         let folder = tempfile::tempdir().unwrap();
-        let place = Place::Folder(folder.path().join("backups"));
+        let place = BackupLocation::Folder(folder.path().join("backups"));
         let repository = place.create(&S3Settings::default()).unwrap();
         let segment = format!("log/g/1/{first:020}-{:020}-abc", 12);
         repository.put(&segment, Bytes::new()).await.unwrap();

@@ -304,7 +304,7 @@ fn publish(data: &Path, folder: &Path) -> Result<(), BackupError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::backup::{Place, S3Settings};
+    use crate::backup::{BackupLocation, S3Settings};
 
     #[test]
     fn a_folder_in_use_is_refused_and_an_interrupted_restore_is_replaced() {
@@ -335,7 +335,7 @@ mod tests {
     #[tokio::test]
     async fn a_damaged_file_is_reported_with_the_newest_backup_that_does_not_share_it() {
         let folder = tempfile::tempdir().unwrap();
-        let place = Place::Folder(folder.path().join("backups"));
+        let place = BackupLocation::Folder(folder.path().join("backups"));
         let repository = place.create(&S3Settings::default()).unwrap();
         for (id, file) in [("1", "old"), ("2", "old"), ("3", "lost"), ("4", "lost")] {
             let file = StoredFile {

@@ -16,7 +16,7 @@ use holdfast_scheduler::{
 };
 
 use super::{
-    BackupError, Manifest, Occasion, Place, S3Settings,
+    BackupError, BackupLocation, Manifest, Occasion, S3Settings,
     archive::Archive,
     blocking, hangs,
     jobs::{Backups, Job, Outcome, Problems},
@@ -49,7 +49,7 @@ pub struct LastBackup {
 }
 
 impl LastBackup {
-    pub(super) fn new(manifest: &Manifest, place: &Place, begun: Timestamp) -> Self {
+    pub(super) fn new(manifest: &Manifest, place: &BackupLocation, begun: Timestamp) -> Self {
         Self {
             id: manifest.id.clone(),
             place: place.to_string(),
@@ -128,9 +128,9 @@ pub(crate) async fn follow(api: Arc<Api>, mut stop: watch::Receiver<bool>) {
 struct Scheduler {
     api: Arc<Api>,
     /// The place that this node has tried successfully, with the newest backup in it.
-    tried: Option<(Place, Option<String>)>,
+    tried: Option<(BackupLocation, Option<String>)>,
     try_again_at: Option<Instant>,
-    archive: Option<(Place, Archive)>,
+    archive: Option<(BackupLocation, Archive)>,
     /// The backup that is being made.
     job: Option<Arc<Job>>,
     /// The deletion of old backups. It can take minutes, in which the log has to be archived.
@@ -291,7 +291,7 @@ impl Scheduler {
         }
     }
 
-    async fn archive(&mut self, to: &Place) -> Result<(), BackupError> {
+    async fn archive(&mut self, to: &BackupLocation) -> Result<(), BackupError> {
         let current = self.archive.take().filter(|(place, _)| place == to);
         let mut archive = match current {
             Some((_, archive)) => archive,
@@ -310,7 +310,12 @@ impl Scheduler {
 }
 
 /// Returns whether a new backup of another node had to be deleted, too.
-async fn delete_old_backups(place: Place, s3: S3Settings, keep: Duration, times: Times) -> bool {
+async fn delete_old_backups(
+    place: BackupLocation,
+    s3: S3Settings,
+    keep: Duration,
+    times: Times,
+) -> bool {
     let deleting = async {
         let repository = blocking(move || place.open(&s3)).await??;
         prune(&repository, keep, times).await
@@ -366,7 +371,7 @@ mod tests {
             made_unix_ms: hours(1).0,
             ..Manifest::default()
         };
-        let place = Place::Folder("/mnt/backups".into());
+        let place = BackupLocation::Folder("/mnt/backups".into());
         let last = LastBackup::new(&manifest, &place, hours(9));
         assert_eq!(last.age(hours(10)), Duration::from_hours(1));
         let before = last.age(hours(2));

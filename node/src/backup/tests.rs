@@ -24,11 +24,11 @@ use tokio::{
 };
 
 use self::s3::{ObjectLock, Quirks, S3};
-use super::{Place, Repository, S3Settings};
+use super::{BackupLocation, Repository, S3Settings};
 
 const TEXT: Bytes = Bytes::from_static(b"text");
 
-fn place() -> Place {
+fn place() -> BackupLocation {
     "s3://backups/orders".parse().unwrap()
 }
 

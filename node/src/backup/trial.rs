@@ -7,7 +7,7 @@ use tokio::time::timeout;
 use holdfast_raft::Reservation;
 
 use super::{
-    BackupError, Place, Repository, S3Settings, blocking,
+    BackupError, BackupLocation, Repository, S3Settings, blocking,
     create::{not_formed, verify_place},
 };
 use crate::api::Api;
@@ -18,7 +18,7 @@ const RETRY_MAX: Duration = Duration::from_secs(2);
 const TRIAL_MAX: Duration = Duration::from_secs(5);
 
 /// Tries a place that the cluster does not use yet. A missing folder is created.
-pub(crate) async fn new_place(api: &Api, place: &Place) -> Result<(), BackupError> {
+pub(crate) async fn new_place(api: &Api, place: &BackupLocation) -> Result<(), BackupError> {
     let reservation = api.groups.reservation().ok_or_else(not_formed)?;
     let trial = async {
         let (folder, data) = (place.clone(), api.backups.data.clone());
@@ -35,7 +35,7 @@ pub(crate) async fn new_place(api: &Api, place: &Place) -> Result<(), BackupErro
 /// Tries the place that the cluster uses. `last` is the newest backup in it, which may come from another node.
 pub(super) async fn known_place(
     api: &Api,
-    place: &Place,
+    place: &BackupLocation,
     last: Option<&str>,
 ) -> Result<(), BackupError> {
     let reservation = api.groups.reservation().ok_or_else(not_formed)?;
@@ -59,12 +59,12 @@ pub(super) async fn known_place(
 /// folder behind.
 pub(super) async fn still_mounted(
     api: &Api,
-    place: &Place,
+    place: &BackupLocation,
     last: Option<&str>,
 ) -> Result<(), BackupError> {
     let trial = async {
         verify_folder(place).await?;
-        if let (Place::Folder(_), Some(last)) = (place, last)
+        if let (BackupLocation::Folder(_), Some(last)) = (place, last)
             && !open(api, place).await?.has_backup(last).await?
         {
             return Err(BackupError::Refused(format!(
@@ -77,12 +77,12 @@ pub(super) async fn still_mounted(
 }
 
 /// Opens a place for an operator who waits for the answer.
-pub(crate) async fn open(api: &Api, place: &Place) -> Result<Repository, BackupError> {
+pub(crate) async fn open(api: &Api, place: &BackupLocation) -> Result<Repository, BackupError> {
     let (to, s3) = (place.clone(), api.backups.s3.clone());
     blocking(move || to.open_with(&s3, RETRY_MAX)).await?
 }
 
-fn not_shared(place: &Place, missing: &str) -> BackupError {
+fn not_shared(place: &BackupLocation, missing: &str) -> BackupError {
     BackupError::Refused(format!(
         "this node does not find {missing} of another node in {place}, as if each node had a folder of its own there; mount the folder \
          that all nodes share"
@@ -96,7 +96,7 @@ pub(crate) struct Mark {
 }
 
 impl Mark {
-    pub(crate) async fn leave(api: &Api, place: &Place) -> Result<Self, BackupError> {
+    pub(crate) async fn leave(api: &Api, place: &BackupLocation) -> Result<Self, BackupError> {
         let repository = open(api, place).await?;
         let id = format!("-{}", uuid::Uuid::new_v4());
         repository.put_trial(&id).await?;
@@ -109,7 +109,11 @@ impl Mark {
 }
 
 /// Fails if this node does not find the mark of another one.
-pub(crate) async fn find_mark(api: &Api, place: &Place, id: &str) -> Result<(), BackupError> {
+pub(crate) async fn find_mark(
+    api: &Api,
+    place: &BackupLocation,
+    id: &str,
+) -> Result<(), BackupError> {
     verify_folder(place).await?;
     if open(api, place).await?.has_trial(id).await? {
         return Ok(());
@@ -119,8 +123,8 @@ pub(crate) async fn find_mark(api: &Api, place: &Place, id: &str) -> Result<(), 
 
 /// Refuses a folder that is missing here. It was there when the cluster began to use it, so its disk is not mounted, or
 /// other nodes do not share it.
-pub(crate) async fn verify_folder(place: &Place) -> Result<(), BackupError> {
-    let Place::Folder(folder) = place else {
+pub(crate) async fn verify_folder(place: &BackupLocation) -> Result<(), BackupError> {
+    let BackupLocation::Folder(folder) = place else {
         return Ok(());
     };
     let found = tokio::fs::metadata(folder).await;
@@ -134,7 +138,7 @@ pub(crate) async fn verify_folder(place: &Place) -> Result<(), BackupError> {
 }
 
 async fn write(
-    place: &Place,
+    place: &BackupLocation,
     s3: &S3Settings,
     reservation: &Reservation,
 ) -> Result<(), BackupError> {
@@ -145,7 +149,7 @@ async fn write(
 }
 
 async fn in_time(
-    place: &Place,
+    place: &BackupLocation,
     trial: impl Future<Output = Result<(), BackupError>>,
 ) -> Result<(), BackupError> {
     let tried = timeout(TRIAL_MAX, trial).await;
@@ -185,7 +189,7 @@ mod tests {
     #[tokio::test]
     async fn a_trial_leaves_nothing_in_the_place_and_refuses_one_with_other_files() {
         let folder = tempfile::tempdir().unwrap();
-        let place = Place::Folder(folder.path().to_owned());
+        let place = BackupLocation::Folder(folder.path().to_owned());
         let (s3, reservation) = (S3Settings::default(), reservation());
         write(&place, &s3, &reservation).await.unwrap();
         assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 0);
@@ -223,7 +227,7 @@ mod tests {
     async fn a_node_without_the_folder_of_the_backups_names_it() {
         let parent = tempfile::tempdir().unwrap();
         let folder = parent.path().join("backups");
-        let place = Place::Folder(folder.clone());
+        let place = BackupLocation::Folder(folder.clone());
         let missing = verify_folder(&place).await.unwrap_err().to_string();
         let expected = format!("this node has no folder {}", folder.display());
         assert!(missing.starts_with(&expected), "{missing}");

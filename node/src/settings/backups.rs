@@ -50,7 +50,7 @@ pub struct S3Settings {
 
 /// Where backups are kept: a folder, or a part of an S3 bucket.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Place {
+pub enum BackupLocation {
     Folder(PathBuf),
     S3 {
         bucket: String,
@@ -59,7 +59,7 @@ pub enum Place {
     },
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for BackupLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Folder(path) => path.display().fmt(f),
@@ -69,7 +69,7 @@ impl fmt::Display for Place {
     }
 }
 
-impl FromStr for Place {
+impl FromStr for BackupLocation {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -102,7 +102,7 @@ impl FromStr for Place {
 /// The backups that the cluster makes by itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BackupSchedule {
-    pub to: Place,
+    pub to: BackupLocation,
     pub every: Duration,
     /// Without it, all backups are kept.
     pub keep: Option<Duration>,
@@ -133,7 +133,7 @@ pub(super) fn verify(name: &str, value: &str) -> Result<(), String> {
         TO if !path::is_literal(value) => Err(format!(
             "{value:?} has a ~, a variable or a space at an end, so nodes would understand it differently; write the whole path"
         )),
-        TO => value.parse::<Place>().map(drop),
+        TO => value.parse::<BackupLocation>().map(drop),
         KEEP if value.eq_ignore_ascii_case(FOREVER) => Ok(()),
         KEEP => lifetime_in_cluster(value).map(drop),
         _ if duration_or_seconds(value)? < EVERY_MIN => {
@@ -144,7 +144,7 @@ pub(super) fn verify(name: &str, value: &str) -> Result<(), String> {
 }
 
 /// The place that a change of this setting names.
-pub fn place_in(name: &str, value: &str) -> Option<Place> {
+pub fn place_in(name: &str, value: &str) -> Option<BackupLocation> {
     (name == TO).then(|| value.parse().ok())?
 }
 
@@ -202,10 +202,10 @@ mod tests {
     #[test]
     fn a_place_is_an_absolute_folder_or_a_part_of_a_bucket() {
         for text in ["/mnt/backups", "s3://backups", "s3://backups/a/b"] {
-            assert_eq!(text.parse::<Place>().unwrap().to_string(), text);
+            assert_eq!(text.parse::<BackupLocation>().unwrap().to_string(), text);
         }
         for text in ["backups", "s3://", "https://example.com/backups"] {
-            assert!(text.parse::<Place>().is_err(), "{text}");
+            assert!(text.parse::<BackupLocation>().is_err(), "{text}");
         }
     }
 

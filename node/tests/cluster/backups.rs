@@ -8,7 +8,7 @@ use std::{
 };
 
 use holdfast_node::{
-    backup::{self, Place, Progress, S3Settings, Wanted},
+    backup::{self, BackupLocation, Progress, S3Settings, Wanted},
     settings::Overrides,
 };
 use holdfast_proto::v1::{self, backups_client::BackupsClient};
@@ -73,7 +73,7 @@ async fn a_backup_in_s3_is_incremental_and_can_be_verified_and_restored() {
     let repeated = back_up(&cluster, "first").await.unwrap();
     assert_eq!(repeated, first, "a late repeat makes no other backup");
 
-    let place: Place = TO.parse().unwrap();
+    let place: BackupLocation = TO.parse().unwrap();
     let repository = place.open(&settings).unwrap();
     let (backups, damaged) = backup::list(&repository).await.unwrap();
     assert!(damaged.is_empty(), "{damaged:?}");
@@ -175,7 +175,7 @@ async fn a_backup_is_made_in_a_locked_bucket_whose_folders_a_person_has_created(
     });
     let cluster = cluster_with(&settings(&s3)).await;
     let made = back_up(&cluster, "first").await.unwrap();
-    let place: Place = TO.parse().unwrap();
+    let place: BackupLocation = TO.parse().unwrap();
     let repository = place.open(&settings(&s3)).unwrap();
     let (backups, damaged) = backup::list(&repository).await.unwrap();
     assert!(damaged.is_empty(), "{damaged:?}");

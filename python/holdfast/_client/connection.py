@@ -13,7 +13,7 @@ from .._context import current_attempt, warn_once
 from .._errors import ClientError, ErrorKind, HostError
 from .._host import wire
 from .._host.pipe import Pipe, error_frame
-from .._places import describe, place_of
+from .._source_lines import describe, source_line_of
 from .._step.threads import in_thread, threads
 from .._time import Duration, seconds
 from .._values import BadValue, Converter, encode, warn_of_losses
@@ -144,7 +144,7 @@ class Connection:
     def awaiting(self, call: wire.ClientCall) -> Generator[Any, None, Any]:
         """A program that awaits the run of a blocking client has probably meant to await only its start."""
         advice = "use hf.AsyncClient in async code, or remove the `await`, because Client has started the run already"
-        warn_once("the `await` at %s waits for the end of the run; %s", place_of(), advice)
+        warn_once("the `await` at %s waits for the end of the run; %s", source_line_of(), advice)
         return self.awaiting_async(call)
 
     def awaiting_async(self, call: wire.ClientCall) -> Generator[Any, None, Any]:

@@ -14,7 +14,7 @@ from weakref import WeakKeyDictionary, WeakSet
 from .._context import log, warn_once
 from .._errors import Unsure
 from .._host.pipe import Pipe
-from .._places import place_of
+from .._source_lines import source_line_of
 from .._step.attempt import MARK_JSON, Attempt
 from .._values import BadValue, Converter, decode, send
 from .loops import warn_of_loop
@@ -50,7 +50,7 @@ class Claim:
         self.needs_mark = attempt.number == 1 and not attempt._is_undo and not options.from_start
         if self.needs_mark and attempt._has_saved:
             warn_once(
-                f"step {attempt.step} has saved a value, which `once` at {place_of()} replaces; "
+                f"step {attempt.step} has saved a value, which `once` at {source_line_of()} replaces; "
                 "make the transaction a step of its own, or set from_start=True if the step has always used `once`"
             )
         attempt._has_mark_without_row = not attempt._is_undo and not options.from_start

@@ -4,7 +4,7 @@ import re
 from functools import lru_cache
 
 from .._context import warn_once
-from .._places import place_of
+from .._source_lines import source_line_of
 from .._step.attempt import Attempt
 
 _CALLS_REMEMBERED_MAX = 1000
@@ -21,7 +21,7 @@ def warn_of_loop(attempt: Attempt, digest: str) -> None:
             'cx.run("%s") at %s uses `once` several times in a run, and its calls differ only in their order; after a '
             "restore, one can take the row of another; give it a key_name, such as the ID of what it writes",
             attempt.step,
-            place_of(),
+            source_line_of(),
         )
 
 

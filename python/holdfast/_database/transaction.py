@@ -8,7 +8,7 @@ from typing import Any
 
 from .._context import warn_once
 from .._errors import Unsure
-from .._places import describe, place_of_code, text_of
+from .._source_lines import describe, source_line_of_code, text_of
 from .table import CLAIM, STEPS_TABLE_SQL
 
 Rows = Sequence[Sequence[Any]]
@@ -97,7 +97,7 @@ class Transaction(ABC):
             warn_once(
                 "the function at %s sends %s to the database %s, which is outside of the transaction of `once`, so "
                 "this write can happen twice; move it to a step of its own, with `once` for that database",
-                place_of_code(self._function),
+                source_line_of_code(self._function),
                 write[1],
                 database,
             )

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import cached_property
 from typing import Any
 
-from .._places import place_of_code
+from .._source_lines import source_line_of_code
 from .._values import BadHint, BadValue, Converter, converter_for, dumps, encode, layout, marks, warn_of_losses
 from .._values.check import parse
 from .._values.models import fields_of, is_model
@@ -92,7 +92,9 @@ class StateFormat:
         if self._migrate:
             plain = self._migrate(plain)
             if plain is None:
-                raise BadValue(f"is None after `migrate` at {place_of_code(self._migrate)}; let it return the state")
+                raise BadValue(
+                    f"is None after `migrate` at {source_line_of_code(self._migrate)}; let it return the state"
+                )
         for path in self._dropped:
             _drop(plain, path)
         return plain, self.converter.read(plain, reading)

@@ -21,7 +21,14 @@ from .._failures import fields_of
 from .._host import wire
 from .._host.pipe import Frame, error_frame
 from .._inputs import Found, Undo
-from .._places import describe, place_of, place_of_code, place_of_coroutine, text_of, traceback_of
+from .._source_lines import (
+    describe,
+    source_line_of,
+    source_line_of_code,
+    source_line_of_coroutine,
+    text_of,
+    traceback_of,
+)
 from .._time import Duration, ms
 from .._values import BadValue, converter_for, decode, dumps, send
 from .attempt import Attempt
@@ -90,9 +97,9 @@ class Execution:
         """Where the attempt is now."""
         threads_at_work = list(self.attempt._helpers.threads)
         if not threads_at_work and self._coroutine and not getattr(self._coroutine, "cr_running", False):
-            return place_of_coroutine(self._coroutine)
+            return source_line_of_coroutine(self._coroutine)
         frame = sys._current_frames().get(threads_at_work[0] if threads_at_work else self._thread)
-        return place_of(frame) if frame else "an unknown place"
+        return source_line_of(frame) if frame else "an unknown place"
 
     def _run_in_thread(self) -> None:
         try:
@@ -241,7 +248,7 @@ class Execution:
             return self._function(*arguments, **keywords)
         finally:
             if os.getpid() != process:
-                place = place_of_code(self._function)
+                place = source_line_of_code(self._function)
                 log.error("a fork of step %s at %s ends here; use os._exit", self._step.name, place)
                 os._exit(1)
 
@@ -249,7 +256,7 @@ class Execution:
         try:
             answer = self._write_output(output) if error is None else self._explain(error)
         except Exception as cause:  # also that of a `to_json`, which must not repeat a step that is done
-            why = f"{cause} ({place_of_code(self._function)})" if isinstance(cause, BadValue) else describe(cause)
+            why = f"{cause} ({source_line_of_code(self._function)})" if isinstance(cause, BadValue) else describe(cause)
             answer = error_frame("unrecorded" if error is None else "retry", why)
         kind = answer["error"]["kind"] if "error" in answer else "done"
         if self.attempt._is_undo and error is None and not self._replacement:

@@ -12,7 +12,7 @@ from weakref import WeakSet
 
 from .._context import warn_once
 from .._errors import Stopped
-from .._places import place_of_code
+from .._source_lines import source_line_of_code
 from .attempt import Attempt
 
 once_functions = WeakSet[Callable[..., Any]]()
@@ -25,7 +25,7 @@ def warn_of_skipped_once(attempt: Attempt, undo: Callable[..., Any]) -> None:
     with suppress(Stopped):
         if attempt._output_of_step() is None:
             warn_once(
-                f"undo {attempt.step} at {place_of_code(undo)} has got no output, and has returned without calling "
+                f"undo {attempt.step} at {source_line_of_code(undo)} has got no output, and has returned without calling "
                 "`once`; its step may have committed all the same, so read the output inside of `once`, which finds "
                 "it in the row"
             )

@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from .._places import is_file_of_program
+from .._source_lines import is_file_of_program
 
 
 def build_of(named: object, functions: Iterable[Callable[..., Any]]) -> str:

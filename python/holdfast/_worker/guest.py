@@ -12,7 +12,7 @@ from .._definitions.step_options import warn_of_attempt
 from .._errors import Dropped
 from .._host import wire
 from .._host.pipe import Frame, Pipe
-from .._places import describe
+from .._source_lines import describe
 from .._step.attempt import Attempt
 from .._step.execution import Execution, start_in_loop, start_in_threads
 from .._step.processes import watch_subprocesses

@@ -20,7 +20,7 @@ from .. import _values
 from .._context import current_attempt, log
 from .._errors import Dropped
 from .._host.pipe import Frame, Pipe
-from .._places import place_of
+from .._source_lines import source_line_of
 from .._step.execution import Execution
 from .._step.threads import pause
 from .._workflow import guard
@@ -163,7 +163,7 @@ class Watchdog:
         if not turn.count_check(frame):
             return
         blocked_s = turn.checks * CHECK_EVERY_S
-        blocked = f"has blocked for {blocked_s:g} s at {place_of(frame)}; move this into a step"
+        blocked = f"has blocked for {blocked_s:g} s at {source_line_of(frame)}; move this into a step"
         run = turn.function.run_id
         if blocked_s >= turn.blocked_after_s and self.turns.pop(turn, False):
             turn.function.break_with(f"it {blocked}")
@@ -193,7 +193,7 @@ class Watchdog:
             attempt = task.get_context().get(current_attempt)
         frames = sys._current_frames()
         thread = next((execution.loop_thread for execution in executions if execution.loop_thread), 0)
-        place = place_of(frames[thread]) if thread in frames else "an unknown place"
+        place = source_line_of(frames[thread]) if thread in frames else "an unknown place"
         who = f"step {attempt.step} of run {attempt.run_id}" if attempt else "a task"
         advice = "await its calls, or make it a `def` step" if attempt else "await its calls"
         return f"{who} blocks the event loop of all async steps at {place}; {advice}"

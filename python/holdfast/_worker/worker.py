@@ -19,7 +19,7 @@ from .._client.client import Client
 from .._context import log
 from .._definitions.signature import is_async
 from .._errors import ClientError, ErrorKind, HostError
-from .._places import place_of
+from .._source_lines import source_line_of
 from .._step.helpers import count_helpers_of_attempts
 from .._step.threads import in_thread, pause
 from .build import build_of
@@ -88,7 +88,7 @@ class Worker:
         A worker that was stopped starts again, as soon as its steps have ended.
         """
         self._wait_for_earlier_stop()
-        self._launch(None, place_of())
+        self._launch(None, source_line_of())
         self._wait_until_registered()
 
     def stop(self) -> None:
@@ -147,7 +147,7 @@ class Worker:
         loop = asyncio.get_running_loop()
         count_helpers_of_attempts(loop)
         await in_thread(self._wait_for_earlier_stop)
-        self._launch(loop, place_of())
+        self._launch(loop, source_line_of())
         try:
             await in_thread(self._wait_until_registered)
         except asyncio.CancelledError:
@@ -272,7 +272,7 @@ def serve(
     """
     if first := _serving.get(os.getpid()):
         raise RuntimeError(
-            f"serve at {place_of()} is called while the one at {first} runs, maybe because its module is imported or "
+            f"serve at {source_line_of()} is called while the one at {first} runs, maybe because its module is imported or "
             'reloaded; call it only under `if __name__ == "__main__":`'
         )
     _show_log_by_default()
@@ -280,16 +280,16 @@ def serve(
         log.warning(
             "serve at %s is called while a child process of multiprocessing imports the program, so that process "
             'becomes another worker, and never begins its task; call it only under `if __name__ == "__main__":`',
-            place_of(),
+            source_line_of(),
         )
     worker = Worker(*code, queue=queue, client=client, **options)
     worker._waits_for_cluster = False  # the address may be wrong, and a supervisor starts the program again
-    _serving[os.getpid()] = place_of()
+    _serving[os.getpid()] = source_line_of()
     try:
         try:
-            worker._launch(None, place_of())
+            worker._launch(None, source_line_of())
         except (ClientError, HostError) as error:
-            sys.exit(f"holdfast: {place_of()}: {error}")
+            sys.exit(f"holdfast: {source_line_of()}: {error}")
         with _stopping_at_signals(worker):
             worker.wait()
     except (ClientError, HostError):

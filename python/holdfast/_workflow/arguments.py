@@ -9,7 +9,7 @@ from typing import Any
 from .._definitions.step_options import Registered
 from .._definitions.steps import Step
 from .._options import Limit, Retry, warn_of_unknown
-from .._places import place_of, place_of_code
+from .._source_lines import source_line_of, source_line_of_code
 from .._values.converter import Shape
 from . import guard
 from .function import Function
@@ -69,8 +69,8 @@ def check_helpers(function: Function, options: Mapping[str, Any], registered: Re
         with guard.unwatched():
             why = _misfit(code, input) if code.function else None
         if why:
-            advice = f"give it one input of type {parameter} ({place_of_code(code.function)})"
-            function.oversights.note_mistake(f"{option}={code.name} at {place_of()}", f"{why}; {advice}")
+            advice = f"give it one input of type {parameter} ({source_line_of_code(code.function)})"
+            function.oversights.note_mistake(f"{option}={code.name} at {source_line_of()}", f"{why}; {advice}")
 
 
 def _misfit(helper: Step[Any, Any], input: str) -> str | None:

@@ -8,7 +8,7 @@ from .._context import warn_once
 from .._errors import Fail
 from .._inputs import T
 from .._options import BranchOptions
-from .._places import place_of
+from .._source_lines import source_line_of
 from .function import Function
 
 
@@ -20,7 +20,7 @@ def _failures_max(branches: int, options: BranchOptions) -> int:
 def at_least_one(in_flight_max: int, count: int) -> int:
     """Returns how many of `count` items or branches may be in progress. 0 gets no warning if there are none."""
     if in_flight_max < 1 and count > 0:
-        warn_once("max_in_flight is %s at %s, which counts as 1; use at least 1", in_flight_max, place_of())
+        warn_once("max_in_flight is %s at %s, which counts as 1; use at least 1", in_flight_max, source_line_of())
     return max(in_flight_max, 1)
 
 

@@ -33,7 +33,7 @@ from .._options import (
     options_for_host,
     required,
 )
-from .._places import place_of, place_of_code
+from .._source_lines import source_line_of, source_line_of_code
 from .._step.attempt import Attempt
 from .._time import EPOCH, Duration, ms
 from .._values import OWN_CLASS, BadValue, Converter, converter_for, loads
@@ -385,7 +385,7 @@ class Cx:
             ```
         """
         readable = named(Readable, signal)
-        at = place_of()
+        at = source_line_of()
 
         async def wait() -> Any:
             return await self._open_wait(readable, options, at, has_token=False)
@@ -411,7 +411,7 @@ class Cx:
                     return False
             ```
         """
-        wait = self._open_wait(named(Signal, signal), options, place_of(), has_token=True)
+        wait = self._open_wait(named(Signal, signal), options, source_line_of(), has_token=True)
         if task := asyncio.current_task():
             task.add_done_callback(lambda ended: ended.cancelled() and wait.cancel())
         return wait
@@ -474,7 +474,7 @@ class Cx:
             ```
         """
         kinds = by_name([request, *others])
-        at = place_of()
+        at = source_line_of()
 
         async def receive() -> Any:
             return await Receive(self._function, kinds, timeout, at)
@@ -602,7 +602,7 @@ class Cx:
             ```
         """
         fields = self._request_fields(id, kind, input, start, {"delay": delay, "key_name": key_name})
-        self._function.send(fields, kind._input_sender, place_of())
+        self._function.send(fields, kind._input_sender, source_line_of())
 
     def _request_fields(
         self,
@@ -649,7 +649,9 @@ class Cx:
         self._require_handler("cx.start", "a workflow uses cx.detach")
         workflow = named(Workflow, workflow)
         text = self._function.send_request_input(f"the input of workflow {workflow.name}", input, workflow._input)
-        self._function.notify({"start": {"workflow": workflow.name, "id": id_text(id), "input": text}}, place_of())
+        self._function.notify(
+            {"start": {"workflow": workflow.name, "id": id_text(id), "input": text}}, source_line_of()
+        )
 
     def end_entity(self) -> None:
         """Deletes the state of this entity once the handler has returned. A later request begins with a new state.
@@ -660,7 +662,7 @@ class Cx:
             RuntimeError: The caller is a workflow function.
         """
         self._require_handler("cx.end_entity", "a workflow ends when its function returns")
-        self._function.notify({"end_entity": {}}, place_of())
+        self._function.notify({"end_entity": {}}, source_line_of())
 
     def _require_handler(self, what: str, advice: str) -> None:
         if not self._function.is_handler:
@@ -856,12 +858,12 @@ class Cx:
         """
         if state is not None and self._state_of_fold is None:
             warn_once(
-                f"workflow {self._function.workflow} folds at {place_of()}, but has not called cx.folded, "
+                f"workflow {self._function.workflow} folds at {source_line_of()}, but has not called cx.folded, "
                 "so it begins again without this state; read the state with cx.folded first"
             )
         text = self._function.send_result("the state of a fold", state, self._state_of_fold or OWN_CLASS)
         fields: wire.ActionFold = {"state": text, "upgrade": True} if upgrade else {"state": text}
-        self._function.end({"fold": fields}, place_of())
+        self._function.end({"fold": fields}, source_line_of())
         raise Dropped
 
     def folded(self, kind: type[T]) -> T | None:
@@ -884,7 +886,7 @@ class Cx:
         with guard.unwatched():
             unread = unread_fields(loads(text), state, self._state_of_fold)
         if unread:
-            self._function.notify({"unread_fields": {"fields": unread}}, place_of())
+            self._function.notify({"unread_fields": {"fields": unread}}, source_line_of())
         return state
 
     def publish(self, view: View[T] | str, value: T) -> None:
@@ -911,7 +913,7 @@ class Cx:
         except BadValue as cause:
             self._leave_out(f"view.{view.name}", str(cause))
         else:
-            self._function.request({"publish": {"view": view.name, "value": text}}, place_of())
+            self._function.request({"publish": {"view": view.name, "value": text}}, source_line_of())
 
     def emit(self, stream: Stream[T] | str, piece: T) -> None:
         """Adds a piece to a stream, exactly once. A piece that cannot be recorded is left out with a warning.
@@ -939,7 +941,7 @@ class Cx:
         except BadValue as cause:
             self._leave_out(f"stream.{stream.name}", str(cause))
         else:
-            self._function.request({"emit": {"stream": stream.name, "pieces": [text]}}, place_of())
+            self._function.request({"emit": {"stream": stream.name, "pieces": [text]}}, source_line_of())
 
     def set_attribute(self, name: str, value: str | int | bool | UUID) -> None:
         """Sets one of at most eight attributes, by which `Client.runs` finds the run.
@@ -953,12 +955,12 @@ class Cx:
         if isinstance(value, UUID):
             value = str(value)
         if isinstance(value, str) or (isinstance(value, int) and abs(value) < 2**63):
-            self._function.request({"attribute": {"name": name, "value": value}}, place_of())
+            self._function.request({"attribute": {"name": name, "value": value}}, source_line_of())
         else:
             self._leave_out(f"attribute.{name}", "an attribute is a string, a boolean or an integer of 64 bits")
 
     def _leave_out(self, label: str, why: str) -> None:
-        self._function.request({"leave_out": {"label": label, "why": why}}, place_of())
+        self._function.request({"leave_out": {"label": label, "why": why}}, source_line_of())
 
     def now(self) -> datetime:
         """Returns the current time in UTC. It is recorded, so that every replay gets the same time."""
@@ -1039,7 +1041,7 @@ class Cx:
         input_type: Converter | None = None,
         closure: Closure | None = None,
     ) -> Op[Any]:
-        at = place_of(sys._getframe(1).f_back)  # the caller is a method of this class
+        at = source_line_of(sys._getframe(1).f_back)  # the caller is a method of this class
         key = id(action)
         unstarted = self._function.oversights.unstarted
 
@@ -1070,7 +1072,7 @@ async def execute(function: Function, workflow: Workflow[Any, Any], local_steps:
     output = await code(Cx(function, local_steps), *arguments, **keywords)
     if output is function.last_reply and workflow._output.cls is type(None):
         output = None  # `return request.reply(value)` only ends a function that has no output
-    at = place_of_code(code)
+    at = source_line_of_code(code)
     try:
         # The command line, other languages and `client.run(id)` read an output without its type hint.
         text = function.send_result(f"the output of the function at {at}", output, workflow._output, must_fit=False)

@@ -15,7 +15,7 @@ from .._errors import Cancelled, ChildFailed, Dropped, Fail, StepFailed, WaitFai
 from .._failures import details_in, fields_of
 from .._host import wire
 from .._inputs import In, T
-from .._places import describe, is_from_program, place_of, place_of_coroutine, text_of, traceback_of
+from .._source_lines import describe, is_from_program, source_line_of, source_line_of_coroutine, text_of, traceback_of
 from .._time import ms
 from .._values import (
     BadValue,
@@ -225,7 +225,7 @@ class Function(Loop):
             self._end_operation(event["ended"])
         self.drain(lambda: self.is_over)
         if not (self.is_over or self.open):
-            place = place_of_coroutine(self._task.get_coro())
+            place = source_line_of_coroutine(self._task.get_coro())
             self.break_with(f"at {place} it waits for something that is no operation of cx, and would wait forever")
         if not self.broken:
             self._report_mistakes()
@@ -366,7 +366,7 @@ class Function(Loop):
         known = self.values.get(f"cx.{name}")
         with guard.unchecked():
             text = (known and known.popleft()) or dumps(create())
-        self.request({"record": {"name": name, "value": text}}, place_of())
+        self.request({"record": {"name": name, "value": text}}, source_line_of())
         return json.loads(text)
 
     def may_record(self, name: str) -> bool:
@@ -431,7 +431,7 @@ class Function(Loop):
         if self.recorded > 0:
             return as_released
         # The function must not catch this, because a replay would not raise it.
-        self.break_with(f"{why} ({place_of()})")
+        self.break_with(f"{why} ({source_line_of()})")
         raise Dropped
 
     def send_value(self, what: str, value: object, converter: Converter) -> str:
@@ -475,7 +475,7 @@ class Function(Loop):
         self.is_over = True
 
     def refuse(self, what: str, advice: str = "move it into a step") -> NoReturn:
-        self.break_with(f"at {place_of()} it uses {what}; {advice}")
+        self.break_with(f"at {source_line_of()} it uses {what}; {advice}")
         raise Dropped
 
     def close_generator(self, generator: AsyncGenerator[Any, Any]) -> None:
@@ -494,7 +494,9 @@ class Function(Loop):
             return
         if this_thread.function is self:
             advice = "put it into `async with contextlib.aclosing(…)`"
-            self.break_with(f"at {place_of()} it leaves an async generator that awaits when it is closed; {advice}")
+            self.break_with(
+                f"at {source_line_of()} it leaves an async generator that awaits when it is closed; {advice}"
+            )
         with suppress(BaseException):
             closing.throw(Dropped())
 
@@ -527,7 +529,7 @@ class Function(Loop):
                 break
 
     def start_timer(self, seconds: float) -> asyncio.Future[Any]:
-        return Operation(self, {"sleep": {"duration_ms": ms(seconds)}}, place_of())
+        return Operation(self, {"sleep": {"duration_ms": ms(seconds)}}, source_line_of())
 
     def recorded_time(self) -> float:
         if self._time is None:

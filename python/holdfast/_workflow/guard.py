@@ -29,7 +29,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from .._context import log, this_thread
 from .._inputs import T, Ts
-from .._places import is_in_program, place_of
+from .._source_lines import is_in_program, source_line_of
 from .._values.hints import has_own_method
 from .as_completed import keep_order_in_as_completed
 
@@ -218,7 +218,7 @@ def _on_call(frame: FrameType, event: str, called: Any) -> None:
         return
     if finding in (_SLEEP, _THREAD) or (function.findings == "refuse" and finding not in _TOLERATED):
         function.refuse(*finding)
-    _warn_once(f"workflow {function.workflow}: at {place_of()} it uses {finding.what}; {finding.advice}")
+    _warn_once(f"workflow {function.workflow}: at {source_line_of()} it uses {finding.what}; {finding.advice}")
 
 
 def _finding_of(frame: FrameType, event: str, called: Any) -> Finding | None:

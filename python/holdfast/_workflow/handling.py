@@ -6,7 +6,7 @@ from .._definitions.entities import EntityType
 from .._definitions.step_options import Registered
 from .._errors import Fail
 from .._host import wire
-from .._places import describe, place_of_code
+from .._source_lines import describe, source_line_of_code
 from .._values import BadValue
 from . import guard
 from .cx import Cx
@@ -24,7 +24,7 @@ async def handle(function: Function, entity: EntityType, local_steps: Registered
     reply_text, at = "null", ""
     if request is not None:  # otherwise the host only checks the state
         handler = entity.handlers[request["name"]]
-        signature, at = handler._signature, place_of_code(handler.function)
+        signature, at = handler._signature, source_line_of_code(handler.function)
         try:
             input = function.receive_input(signature.input)
         except BadValue as cause:

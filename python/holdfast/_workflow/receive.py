@@ -10,7 +10,7 @@ from .._failures import fields_of
 from .._host import wire
 from .._inputs import In, T
 from .._names import Request
-from .._places import place_of
+from .._source_lines import source_line_of
 from .._time import Duration, ms
 from .._values import BadValue, decode
 from .function import Function, Operation
@@ -92,7 +92,7 @@ class Received(Generic[In, T]):
     def _answer(self, action: wire.Action) -> None:
         if self._is_answered:
             raise RuntimeError(f"request {self.name} with the ID {self.id} has its reply or refusal already")
-        self._function.request(action, place_of())
+        self._function.request(action, source_line_of())
         self._is_answered = True
 
 

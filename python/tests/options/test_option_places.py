@@ -139,7 +139,7 @@ class Stage:
 
 
 @dataclass
-class Place:
+class OptionSite:
     """`function` has the signature, `use` passes options to it, and `rows` replaces or adds to the common ones."""
 
     name: str
@@ -148,25 +148,25 @@ class Place:
     rows: dict[str, Row] = field(default_factory=dict)
 
 
-def operation(name: str, /, *arguments: Any, **rows: Row) -> Place:
+def operation(name: str, /, *arguments: Any, **rows: Row) -> OptionSite:
     function = getattr(hf.Cx, name)
-    return Place(f"cx.{name}", function, lambda s, o: s.run(lambda cx: function(cx, *arguments, **o)), rows)
+    return OptionSite(f"cx.{name}", function, lambda s, o: s.run(lambda cx: function(cx, *arguments, **o)), rows)
 
 
-def method(handle: Callable[[Stage], Any], function: Any, *arguments: Any, then: Any = id, **rows: Row) -> Place:
+def method(handle: Callable[[Stage], Any], function: Any, *arguments: Any, then: Any = id, **rows: Row) -> OptionSite:
     """`then` gets the result, for a method that sends nothing itself."""
-    return Place(function.__qualname__, function, lambda s, o: then(function(handle(s), *arguments, **o)), rows)
+    return OptionSite(function.__qualname__, function, lambda s, o: then(function(handle(s), *arguments, **o)), rows)
 
 
-def uses_of_step(what: str, use: Callable[[hf.Cx, Any], Any]) -> Iterator[Place]:
+def uses_of_step(what: str, use: Callable[[hf.Cx, Any], Any]) -> Iterator[OptionSite]:
     def declared(stage: Stage, options: Any) -> None:
         stage.run(lambda cx: use(cx, hf.Step("other", **options)))
 
     def registered(stage: Stage, options: Any) -> None:
         stage.run(lambda cx: use(cx, OTHER), hf.Step("other", lambda _: None, **options))
 
-    yield Place(f"the declaration of {what}", hf.Step, declared)
-    yield Place(f"the code of {what}", hf.Step, registered, reported("queue"))
+    yield OptionSite(f"the declaration of {what}", hf.Step, declared)
+    yield OptionSite(f"the code of {what}", hf.Step, registered, reported("queue"))
 
 
 def counter(options: Any, handler_options: Any) -> Any:
@@ -193,29 +193,29 @@ WITHOUT_RATE = (7, "has no effect without a rate")
 PLACES = [
     *uses_of_step("a step", lambda cx, step: cx.step(step, 1)),
     *uses_of_step("a map", lambda cx, step: cx.map(step, [1])),
-    Place("@step", hf.step, calling(lambda o: hf.step(**o)(work))),
-    Place("step(function)", hf.step, calling(lambda o: hf.step(work, **o))),
-    Place("@step twice", hf.step, calling(lambda o: hf.step(**o)()(work)), reported("name")),
-    Place("@workflow", hf.workflow, lambda s, o: s.serve(hf.workflow(**o)(wait))),
-    Place("workflow(function)", hf.workflow, lambda _, o: hf.workflow(wait, **o), reported("name", "version")),
-    Place("@workflow twice", hf.workflow, lambda _, o: hf.workflow(**o)(), reported("name", "version")),
-    Place("@entity", hf.entity, lambda s, o: s.serve(counter(o, {}))),
-    Place("@handler", hf.handler, lambda s, o: s.serve(counter({}, o)), {"name": ("x", "handlers:[x]")}),
-    Place(
+    OptionSite("@step", hf.step, calling(lambda o: hf.step(**o)(work))),
+    OptionSite("step(function)", hf.step, calling(lambda o: hf.step(work, **o))),
+    OptionSite("@step twice", hf.step, calling(lambda o: hf.step(**o)()(work)), reported("name")),
+    OptionSite("@workflow", hf.workflow, lambda s, o: s.serve(hf.workflow(**o)(wait))),
+    OptionSite("workflow(function)", hf.workflow, lambda _, o: hf.workflow(wait, **o), reported("name", "version")),
+    OptionSite("@workflow twice", hf.workflow, lambda _, o: hf.workflow(**o)(), reported("name", "version")),
+    OptionSite("@entity", hf.entity, lambda s, o: s.serve(counter(o, {}))),
+    OptionSite("@handler", hf.handler, lambda s, o: s.serve(counter({}, o)), {"name": ("x", "handlers:[x]")}),
+    OptionSite(
         "Retry",
         hf.Retry,
         calling(lambda o: hf.Step("echo", retry=hf.Retry(**o))),
         {"jitter": (False, "without_jitter:true")},
     ),
-    Place("a rate limit", hf.Limit, lambda s, o: s.serve(limits={"y": hf.Limit(**{"rate": 1, **o})})),
-    Place(
+    OptionSite("a rate limit", hf.Limit, lambda s, o: s.serve(limits={"y": hf.Limit(**{"rate": 1, **o})})),
+    OptionSite(
         "another limit",
         hf.Limit,
         lambda s, o: s.serve(limits={"y": hf.Limit(**{"concurrency": 1, **o})}),
         {"per": WITHOUT_RATE, "burst": WITHOUT_RATE},
     ),
     operation("step", echo, 1, **reported("name")),
-    Place(
+    OptionSite(
         "cx.run",
         hf.Cx.step,
         lambda s, o: s.run(lambda cx: cx.run("work", lambda: 1, **o)),
@@ -233,15 +233,15 @@ PLACES = [
     operation("request", "idle-1", ADD, undo=(ADD, "undo:add")),
     operation("send", "idle-1", ADD),
     operation("unchecked"),
-    Place("cx.fold", hf.Cx.fold, lambda s, o: s.run(lambda cx: cx.folded(int) or cx.fold(1, **o))),
+    OptionSite("cx.fold", hf.Cx.fold, lambda s, o: s.run(lambda cx: cx.folded(int) or cx.fold(1, **o))),
     of_client(hf.Client.start, IDLE, "idle-1", overlap=("latest", "overlap:latest")),
     of_client(hf.Client.execute, hf.Workflow("missing"), "idle-1", overlap=("latest", "overlap:latest")),
-    Place(
+    OptionSite(
         "Debounce",
         hf.Debounce,
         lambda s, o: s.cluster.start(IDLE, "idle-1", overlap=hf.Debounce(**{"quiet": 1, "max_wait": 9, **o})),
     ),
-    Place(
+    OptionSite(
         "Client.collect",
         hf.Client.collect,
         lambda s, o: s.cluster.collect(IDLE, "idle-1", 1, **{"serial_key": "k", "max_items": 1, "max_wait": 1, **o}),
@@ -255,7 +255,9 @@ PLACES = [
     of_client(hf.Client.reject, "token"),
     of_client(hf.Client.create_schedule, IDLE, "daily"),
     of_client(hf.Client.schedule, "daily", then=hf.Schedule.trigger),
-    Place("Schedule.update", hf.Schedule.update, lambda s, o: s.cluster.schedule("daily").update(**{"input": 1, **o})),
+    OptionSite(
+        "Schedule.update", hf.Schedule.update, lambda s, o: s.cluster.schedule("daily").update(**{"input": 1, **o})
+    ),
     method(lambda stage: stage.cluster.batch("b", text="missing"), hf.Batch.preview_restart),
     of_run(hf.Run.result, 60),
     of_run(hf.Run.resume, "why", same_as=(7, "leftover:7"), as_new=(True, "choice:{new:")),
@@ -271,8 +273,8 @@ PLACES = [
     of_entity(hf.Entity.request, ADD),
     of_entity(hf.Entity.send_request, ADD),
     # The host refuses this address, so the client calls no node.
-    Place("Client", hf.Client, lambda _, o: hf.Client("a:port", **o).runs(), {"timeout": Path("test_client.py")}),
-    Place("Cluster.serve", testing.Cluster.serve, lambda s, o: s.serve(**o), WORKER),
+    OptionSite("Client", hf.Client, lambda _, o: hf.Client("a:port", **o).runs(), {"timeout": Path("test_client.py")}),
+    OptionSite("Cluster.serve", testing.Cluster.serve, lambda s, o: s.serve(**o), WORKER),
 ]
 
 # These need a node or a whole scenario. A worker describes itself to the host in the same way as that of a test.
@@ -307,7 +309,7 @@ def is_tested_in(file: Row, option: str) -> bool:
 
 
 @pytest.mark.parametrize("place", PLACES, ids=lambda place: place.name)
-def test_each_option_is_applied_or_reported(place: Place, stage: Stage, caplog: pytest.LogCaptureFixture) -> None:
+def test_each_option_is_applied_or_reported(place: OptionSite, stage: Stage, caplog: pytest.LogCaptureFixture) -> None:
     def observe(options: dict[str, Any]) -> str:
         stage.frames.clear()
         caplog.clear()

@@ -6,7 +6,7 @@ import { type AnyWorkflow, type Workflow, workflowOf } from "../definitions/work
 import { ms } from "../duration.ts";
 import type * as wire from "../host/wire.ts";
 import { type Id, idOf, optionalIdOf } from "../ids.ts";
-import { placeOfCall } from "../places.ts";
+import { sourceLineOfCall } from "../source-lines.ts";
 import { decode, encode } from "../values/index.ts";
 import type { InputAnd } from "../workflow/cx.ts";
 import { Batch, checkBatchFilter } from "./batch.ts";
@@ -262,7 +262,7 @@ export class Client implements AsyncDisposable {
    */
   batch(id: string, filter: RunFilter, options: WaitingOptions = {}): Batch {
     const { timeout, signal } = only("a batch", options, "timeout", "signal");
-    checkBatchFilter(filter, placeOfCall(this.batch));
+    checkBatchFilter(filter, sourceLineOfCall(this.batch));
     const fields = { id: checkString("the ID of a batch", id), filter: filterFields(filter, RUNS_OF_BATCH_MAX) };
     return new Batch(this.#connection, fields, { timeoutMs: ms(timeout), signal });
   }

@@ -6,7 +6,7 @@ import type { RequestType } from "../definitions/names.ts";
 import { type Duration, ms } from "../duration.ts";
 import type * as wire from "../host/wire.ts";
 import { warnOnce } from "../log.ts";
-import { currentPlace } from "../places.ts";
+import { currentSourceLine } from "../source-lines.ts";
 import { decode } from "../values/index.ts";
 import type { Connection } from "./connection.ts";
 import { RequestFailed, RequestPending } from "./errors.ts";
@@ -42,7 +42,7 @@ export function randomRequestId(request: string): string {
   const attempt = context.attempts.getStore();
   if (attempt && !attempt.hasEnded) {
     warnOnce(
-      `step ${attempt.step} sends request ${request} without an ID at ${currentPlace()}, so a retry of the step sends ` +
+      `step ${attempt.step} sends request ${request} without an ID at ${currentSourceLine()}, so a retry of the step sends ` +
         "it again; use cx.request in the workflow, or an ID made from attempt.idempotencyKey",
     );
   }

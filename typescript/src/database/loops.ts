@@ -1,7 +1,7 @@
 // Finds calls of `cx.run` whose rows differ in nothing but their position, which a restore can change.
 
 import { warnOnce } from "../log.ts";
-import { currentPlace } from "../places.ts";
+import { currentSourceLine } from "../source-lines.ts";
 import type { RunningAttempt } from "../step/running-attempt.ts";
 
 const CALLS_REMEMBERED_MAX = 1000;
@@ -19,7 +19,7 @@ export function warnOfLoop({ call }: RunningAttempt, digest: string): void {
     firstKeys.set(name, call.key);
   } else if (firstKey !== call.key) {
     warnOnce(
-      `cx.run("${call.name}") at ${currentPlace()} uses \`once\` several times in a run, and its calls differ only in ` +
+      `cx.run("${call.name}") at ${currentSourceLine()} uses \`once\` several times in a run, and its calls differ only in ` +
         "their order; after a restore, one can take the row of another; " +
         "give it a keyName, such as the ID of what it writes",
     );

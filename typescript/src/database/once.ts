@@ -4,7 +4,7 @@ import { context, refuseInWorkflow } from "../context.ts";
 import { type Duration, ms } from "../duration.ts";
 import { Unsure } from "../errors.ts";
 import { refuseUnknown } from "../options.ts";
-import { causesOf, describe, isError } from "../places.ts";
+import { causesOf, describe, isError } from "../source-lines.ts";
 import { Claim } from "./claim.ts";
 import type { Database } from "./libraries.ts";
 import { CLAIM, inTransaction } from "./table.ts";

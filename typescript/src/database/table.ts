@@ -1,6 +1,6 @@
 // The table of committed steps, and its statements. python/holdfast/_database/table.py has the same ones.
 
-import { causesOf, isError, textOf } from "../places.ts";
+import { causesOf, isError, textOf } from "../source-lines.ts";
 import type { Database } from "./libraries.ts";
 import { inTurn } from "./turns.ts";
 

@@ -2,7 +2,7 @@
 
 import { type Duration, ms } from "../duration.ts";
 import { count, refuseUnknown } from "../options.ts";
-import { placeOfCall } from "../places.ts";
+import { sourceLineOfCall } from "../source-lines.ts";
 import {
   type Accepted,
   checkSchema,
@@ -193,7 +193,7 @@ export function entity(name: string, definition: AnyDefinition): AnyEntity {
     handlers: handlersOf(name, code, inputs, replies),
     code,
     settings,
-    place: placeOfCall(entity),
+    place: sourceLineOfCall(entity),
   };
   checkState(defined);
   return defined;

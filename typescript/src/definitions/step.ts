@@ -2,7 +2,7 @@
 
 import { shared } from "../context.ts";
 import { type StepOptions, stepFields } from "../options.ts";
-import { placeOfCall } from "../places.ts";
+import { sourceLineOfCall } from "../source-lines.ts";
 import type { Attempt } from "../step/attempt.ts";
 import {
   type Accepted,
@@ -110,7 +110,7 @@ export function step<In, Out>(
     code,
     options,
     ...checkSchemas(`step ${name}`, input, output),
-    place: placeOfCall(step),
+    place: sourceLineOfCall(step),
   };
   if (!code) declarations.set(name, defined);
   return defined;

@@ -2,7 +2,7 @@
 
 import { context } from "../context.ts";
 import { warnOnce } from "../log.ts";
-import { placeOfCall } from "../places.ts";
+import { sourceLineOfCall } from "../source-lines.ts";
 import { envelope } from "../values/schema.ts";
 import { checkKind, checkName } from "./names.ts";
 import type { Step, StepCode } from "./step.ts";
@@ -70,7 +70,7 @@ export function undo<In, Out>(
     options: {},
     input: envelope({ input: undone.input, output: undone.output, key: undefined }, "output"),
     output: undefined,
-    place: placeOfCall(undo),
+    place: sourceLineOfCall(undo),
   };
 }
 
@@ -105,7 +105,7 @@ export function probe<In, Out>(
     options: {},
     input: envelope({ input: probed.input, key: undefined }),
     output: envelope({ Done: probed.output }),
-    place: placeOfCall(probe),
+    place: sourceLineOfCall(probe),
   };
 }
 

@@ -2,7 +2,7 @@
 
 import { warnOnce } from "../log.ts";
 import { count, refuseUnknown } from "../options.ts";
-import { placeOfCall } from "../places.ts";
+import { sourceLineOfCall } from "../source-lines.ts";
 import type {
   Accepted,
   Accepting,
@@ -97,7 +97,7 @@ export function workflow<In, Out>(
   const code = typeof second === "function" ? second : third;
   const { input, output, version, ...rest } = typeof second === "function" ? {} : second;
   refuseUnknown("a workflow", rest);
-  const place = placeOfCall(workflow);
+  const place = sourceLineOfCall(workflow);
   if (!code && version !== undefined)
     warnOnce(`the version of workflow ${name} at ${place} has no effect without its code; the cluster chooses it`);
   const schemas = checkSchemas(`workflow ${name}`, input, output);

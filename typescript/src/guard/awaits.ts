@@ -3,7 +3,7 @@
 // Older versions of Deno have no `promiseHooks`, and a named import would keep them from loading the package.
 import v8 from "node:v8";
 import { shared } from "../context.ts";
-import { type CapturedStack, captureStack, originOf, placeIn, UNKNOWN_PLACE } from "../places.ts";
+import { type CapturedStack, captureStack, originOf, sourceLineIn, UNKNOWN_SOURCE_LINE } from "../source-lines.ts";
 import type { WorkflowFunction } from "../workflow/function.ts";
 import { type Check, unchecked } from "./state.ts";
 
@@ -55,8 +55,8 @@ export function placeOfAwait(owner: WorkflowFunction): string | undefined {
   const awaits = [...(pending.get(owner)?.values() ?? [])].sort((a, b) => b.turn - a.turn);
   const known = awaits
     .slice(0, AWAITS_PER_TURN_MAX)
-    .map(({ trace }) => unchecked(() => ({ stack: String(trace.stack), place: placeIn(trace.stack) })))
-    .filter(({ place }) => place !== UNKNOWN_PLACE);
+    .map(({ trace }) => unchecked(() => ({ stack: String(trace.stack), place: sourceLineIn(trace.stack) })))
+    .filter(({ place }) => place !== UNKNOWN_SOURCE_LINE);
   const ofProgram = known.filter(({ place }) => originOf(place) === "program");
   const candidates = ofProgram.length > 0 ? ofProgram : known;
   const isCaller = (place: string) => candidates.some((one) => one.place !== place && one.stack.includes(`${place}:`));

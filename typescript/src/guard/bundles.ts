@@ -2,7 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import { warnOnce } from "../log.ts";
-import { type Callee, pathOf, placeOfCall } from "../places.ts";
+import { type Callee, pathOf, sourceLineOfCall } from "../source-lines.ts";
 import type { WorkflowFunction } from "../workflow/function.ts";
 import { unchecked } from "./state.ts";
 
@@ -37,6 +37,6 @@ function read(url: string): string {
 
 /** Reports a call that would be refused if it surely came from the program. */
 export function warnOfBundle(owner: WorkflowFunction, wrapper: Callee, what: string, advice: string): void {
-  const finding = `workflow ${owner.start.workflow}: at ${placeOfCall(wrapper)} it uses ${what}`;
+  const finding = `workflow ${owner.start.workflow}: at ${sourceLineOfCall(wrapper)} it uses ${what}`;
   warnOnce(`${finding}; ${advice}, unless the call comes from a library in this bundle, such as a logger`);
 }

@@ -1,6 +1,6 @@
 // Decides from the stack who makes a call: the program, a library, or something that may do anything, such as a logger.
 
-import { type Callee, callSitesAbove, type Origin, originOf } from "../places.ts";
+import { type Callee, callSitesAbove, type Origin, originOf } from "../source-lines.ts";
 import { isBundle } from "./bundles.ts";
 
 const FRAMES_MAX = 40;

@@ -2,7 +2,7 @@
 
 import nodeCrypto from "node:crypto";
 import { warnOnce } from "../log.ts";
-import { type Callee, currentPlace } from "../places.ts";
+import { type Callee, currentSourceLine } from "../source-lines.ts";
 import { warnOfBundle } from "./bundles.ts";
 import { callerOf } from "./callers.ts";
 import { type Check, checkedFunction } from "./state.ts";
@@ -79,7 +79,7 @@ function finding(what: string, advice: string): BeforeCall {
     const caller = callerOf(wrapper);
     if (caller === "bundle") warnOfBundle(owner, wrapper, what, advice);
     if (caller !== "program") return;
-    const place = currentPlace(wrapper);
+    const place = currentSourceLine(wrapper);
     if (owner.surroundings.findings === "refuse") owner.refuse(what, advice, place);
     warnOnce(`workflow ${owner.start.workflow}: at ${place} it uses ${what}; ${advice}`);
   };

@@ -1,7 +1,7 @@
 // Warns about workflow functions that read environment variables. It refuses nothing, because many never change.
 
 import { warnOnce } from "../log.ts";
-import { currentPlace } from "../places.ts";
+import { currentSourceLine } from "../source-lines.ts";
 import { callerOf } from "./callers.ts";
 import { type Check, checkedFunction } from "./state.ts";
 
@@ -18,7 +18,7 @@ export function checkEnvironment(): Check {
     // Libraries read their own settings from there.
     if (owner && looksLeft-- > 0 && callerOf(get) === "program") {
       warnOnce(
-        `workflow ${owner.start.workflow}: at ${currentPlace(get)} it uses an environment variable; a replay on ` +
+        `workflow ${owner.start.workflow}: at ${currentSourceLine(get)} it uses an environment variable; a replay on ` +
           "another worker may get another value, so read it in a step",
       );
     }

@@ -3,8 +3,8 @@
 import { context } from "../context.ts";
 import { Cancelled, Fail, Withdrawn } from "../errors.ts";
 import { log } from "../log.ts";
-import { type Callee, describe, isError } from "../places.ts";
 import { realProcess } from "../real.ts";
+import { type Callee, describe, isError } from "../source-lines.ts";
 import type { WorkflowFunction } from "../workflow/function.ts";
 import type { Check } from "./state.ts";
 import { Swap } from "./wrappers.ts";

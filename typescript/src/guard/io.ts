@@ -6,7 +6,7 @@ import fs from "node:fs";
 import http from "node:http";
 import https from "node:https";
 import net from "node:net";
-import { type Callee, currentPlace, originOf } from "../places.ts";
+import { type Callee, currentSourceLine, originOf } from "../source-lines.ts";
 import { announcing } from "../thread/native-call.ts";
 import type { WorkflowFunction } from "../workflow/function.ts";
 import { placeOfAwait } from "./awaits.ts";
@@ -127,7 +127,7 @@ function forbidAfterwards(owner: WorkflowFunction, wrapper: Callee, what: string
 
 /** A library may do its I/O in a later tick, whose stack has no frame of the program. */
 function placeOfUse(owner: WorkflowFunction, wrapper: Callee): string {
-  const place = currentPlace(wrapper);
+  const place = currentSourceLine(wrapper);
   if (originOf(place) === "program") return place;
   return placeOfAwait(owner) ?? `${place}, called by the workflow at ${owner.surroundings.workflow.place},`;
 }

@@ -3,7 +3,7 @@
 // Such a wait cannot be closed, because the function may keep its promise and await it later. So this only watches.
 
 import { context, shared } from "../context.ts";
-import type { Callee } from "../places.ts";
+import type { Callee } from "../source-lines.ts";
 import type { WorkflowFunction } from "../workflow/function.ts";
 import type { OpenOperation } from "../workflow/operation.ts";
 import type { Check } from "./state.ts";

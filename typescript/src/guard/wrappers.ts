@@ -1,8 +1,8 @@
 // Wraps functions of Node, either for good or only during turns.
 
 import { shared } from "../context.ts";
-import type { Callee } from "../places.ts";
 import { realGlobal } from "../real.ts";
+import type { Callee } from "../source-lines.ts";
 import type { WorkflowFunction } from "../workflow/function.ts";
 import { checkedFunction } from "./state.ts";
 

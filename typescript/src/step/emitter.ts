@@ -5,8 +5,8 @@
 import type { Stream } from "../definitions/names.ts";
 import { Fail, Stopped } from "../errors.ts";
 import type * as wire from "../host/wire.ts";
-import { describe } from "../places.ts";
 import { type Deferred, deferred } from "../promises.ts";
+import { describe } from "../source-lines.ts";
 import { BadValue, encode } from "../values/index.ts";
 
 const UNSENT_BYTES_MAX = 1024 * 1024;

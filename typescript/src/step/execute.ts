@@ -7,7 +7,7 @@ import { fieldsOf } from "../failures.ts";
 import type { Answer } from "../host/protocol.ts";
 import type * as wire from "../host/wire.ts";
 import { log } from "../log.ts";
-import { describe, isError, textOf, traceOf } from "../places.ts";
+import { describe, isError, textOf, traceOf } from "../source-lines.ts";
 import { BadValue, decodeInput, encodeOutput } from "../values/index.ts";
 import { isPlainObject } from "../values/kinds.ts";
 import type { Attempt } from "./attempt.ts";

@@ -1,6 +1,6 @@
 // Recognizes the errors after which a called service may have done its work: timeouts and broken connections.
 
-import { causesOf, isError } from "../places.ts";
+import { causesOf, isError } from "../source-lines.ts";
 
 /** The codes of Node.js, and of `fetch`. */
 const CODES = /TIMEDOUT|TIMEOUT|^(ECONNRESET|ECONNABORTED|EPIPE|UND_ERR_SOCKET|ERR_STREAM_PREMATURE_CLOSE)$/;

@@ -1,7 +1,7 @@
 // `crashEverywhere`, which plays a scenario once for each moment at which its worker can die.
 
 import { AssertionError } from "node:assert";
-import { isError, textOf } from "../places.ts";
+import { isError, textOf } from "../source-lines.ts";
 import { type TestCluster, type TestClusterOptions, testCluster } from "./cluster.ts";
 
 type Scenario = (cluster: TestCluster) => PromiseLike<unknown>;

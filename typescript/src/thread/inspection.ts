@@ -5,7 +5,7 @@ import { closeSync, writeSync } from "node:fs";
 import { context } from "../context.ts";
 import { unchecked } from "../guard/state.ts";
 import { report, warnOnce } from "../log.ts";
-import { type Callee, callSitesAbove, currentPlace, originOf, UNKNOWN_PLACE } from "../places.ts";
+import { type Callee, callSitesAbove, currentSourceLine, originOf, UNKNOWN_SOURCE_LINE } from "../source-lines.ts";
 import { endProcesses } from "./children.ts";
 import { describeOverdue, EXIT_CODE, type Inspection, type Overdue, Slot } from "./messages.ts";
 
@@ -69,16 +69,16 @@ export function createInspection(
     if (context.function || !context.attempts.getStore()) return;
     const advice = "await its calls, or give it a queue and workers of its own";
     warnOnce(
-      `this step blocks the event loop at ${currentPlace(warnOfStep)}, so all other steps and runs wait; ${advice}`,
+      `this step blocks the event loop at ${currentSourceLine(warnOfStep)}, so all other steps and runs wait; ${advice}`,
     );
   }
 
   function exit(overdue: Overdue, eventLoop: "blocked" | "free"): void {
     const begin = placesOfSteps.get(overdue.id);
     if (begin === undefined) return;
-    const place = eventLoop === "blocked" ? currentPlace(exit) : UNKNOWN_PLACE;
+    const place = eventLoop === "blocked" ? currentSourceLine(exit) : UNKNOWN_SOURCE_LINE;
     const detail =
-      place === UNKNOWN_PLACE
+      place === UNKNOWN_SOURCE_LINE
         ? `it begins at ${begin}: pass attempt.signal to the calls that it awaits`
         : `${blocker()} blocks the event loop at ${place}: await its calls, or call attempt.check() often`;
     const message = `this worker ends, because ${describeOverdue(overdue)}; ${detail}`;
@@ -110,8 +110,8 @@ function callsHook(site: NodeJS.CallSite): boolean {
 }
 
 function describeBlocking(callee: Callee, blockedMs: number): string {
-  const found = currentPlace(callee);
-  const place = found === UNKNOWN_PLACE ? `or after ${context.function?.lastPlace}` : found;
+  const found = currentSourceLine(callee);
+  const place = found === UNKNOWN_SOURCE_LINE ? `or after ${context.function?.lastPlace}` : found;
   return `has blocked for ${blockedMs / 1000} s at ${place}; move this into a step`;
 }
 

@@ -1,7 +1,7 @@
 // Shares the line of a call such as `execSync` with other threads, because the inspector cannot look into it.
 
 import { context, shared } from "../context.ts";
-import { type Callee, currentPlace } from "../places.ts";
+import { type Callee, currentSourceLine } from "../source-lines.ts";
 
 const BYTES_MAX = 1024;
 
@@ -13,7 +13,7 @@ export function announcing(name: string, original: Callee): Callee {
   function apply(target: Callee, receiver: unknown, args: unknown[]): unknown {
     const attempt = context.attempts.getStore();
     if (!attempt || nativeCall[0]) return Reflect.apply(target, receiver, args);
-    const sentence = `step ${attempt.step} of run ${attempt.runId} waits in ${name} at ${currentPlace(apply)}`;
+    const sentence = `step ${attempt.step} of run ${attempt.runId} waits in ${name} at ${currentSourceLine(apply)}`;
     nativeCall.set(Buffer.from(sentence).subarray(0, BYTES_MAX - 1));
     try {
       return Reflect.apply(target, receiver, args);

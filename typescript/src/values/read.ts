@@ -1,6 +1,6 @@
 // Reads parsed JSON through a schema.
 
-import { isError, textOf } from "../places.ts";
+import { isError, textOf } from "../source-lines.ts";
 import { type Fields, isPlainObject } from "./kinds.ts";
 import type { LongNumber, Parsed } from "./parse.ts";
 import { BadValue, badField, nameOf, type Path } from "./problems.ts";

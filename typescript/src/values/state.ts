@@ -2,7 +2,7 @@
 
 import type { AnyEntity } from "../definitions/entity.ts";
 import { unchecked } from "../guard/index.ts";
-import { describe } from "../places.ts";
+import { describe } from "../source-lines.ts";
 import { asJson, changedField, dropField, lacksField, type ReadState, readLike, readWithSchema } from "./fields.ts";
 import { isPlainObject, kindOf } from "./kinds.ts";
 import { type Parsed, parse } from "./parse.ts";

@@ -1,7 +1,7 @@
 // Writes a value as JSON, and refuses what JSON would lose.
 
 import { types } from "node:util";
-import { isError, textOf } from "../places.ts";
+import { isError, textOf } from "../source-lines.ts";
 import { type Fields, hasToJson, isPlainArray, isPlainObject, kindOf } from "./kinds.ts";
 import { BadValue, badField, type Path, warnOnce } from "./problems.ts";
 

@@ -3,7 +3,7 @@
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { isAbsolute } from "node:path";
-import { originOf, pathOf } from "../places.ts";
+import { originOf, pathOf } from "../source-lines.ts";
 import { sourcesOf } from "./older-code.ts";
 import type { Registry } from "./registry.ts";
 

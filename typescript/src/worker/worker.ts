@@ -7,9 +7,9 @@ import { ClientError } from "../client/errors.ts";
 import { ms } from "../duration.ts";
 import { HostError } from "../errors.ts";
 import { log, warnOnce } from "../log.ts";
-import { placeOfCall, textOf } from "../places.ts";
 import { deferred, handled } from "../promises.ts";
 import { clearTimeout, monotonicMs, setTimeout } from "../real.ts";
+import { sourceLineOfCall, textOf } from "../source-lines.ts";
 import type { Supervision } from "../thread/messages.ts";
 import { buildOf } from "./build.ts";
 import { Guest } from "./guest.ts";
@@ -60,7 +60,7 @@ export interface Worker extends AsyncDisposable {
  * ```
  */
 export async function serve(options: WorkerOptions): Promise<void> {
-  const worker = new SupervisedWorker(options, placeOfCall(serve), { waitsForCluster: false });
+  const worker = new SupervisedWorker(options, sourceLineOfCall(serve), { waitsForCluster: false });
   let signals = 0;
   let lastSignalMs = Number.NEGATIVE_INFINITY;
   const stop = (signal: NodeJS.Signals) => {
@@ -89,7 +89,7 @@ export async function serve(options: WorkerOptions): Promise<void> {
  * @throws {HostError} The program `holdfast-host` is missing.
  */
 export async function startWorker(options: WorkerOptions): Promise<Worker> {
-  const place = placeOfCall(startWorker);
+  const place = sourceLineOfCall(startWorker);
   const worker = new SupervisedWorker(options, place, { waitsForCluster: true });
   const tooLate = deferred<void>();
   const timer = setTimeout(() => {

@@ -11,8 +11,8 @@ import * as guard from "../guard/index.ts";
 import { Losers } from "../guard/losers.ts";
 import type * as wire from "../host/wire.ts";
 import { report, warnOnce } from "../log.ts";
-import { currentPlace, describe, textOf } from "../places.ts";
 import { setImmediate } from "../real.ts";
+import { currentSourceLine, describe, textOf } from "../source-lines.ts";
 import type { WatchdogThread } from "../thread/watchdog-thread.ts";
 import { BadValue, reread, type Schema } from "../values/index.ts";
 import { type Invocation, prepare } from "./invocation.ts";
@@ -418,14 +418,14 @@ export class WorkflowFunction {
   }
 
   /** Breaks the function because it uses something, and returns the reason. */
-  forbid(what: string, advice = "move it into a step", place = currentPlace(this.forbid)): string {
+  forbid(what: string, advice = "move it into a step", place = currentSourceLine(this.forbid)): string {
     const why = `at ${place} it uses ${what}; ${advice}`;
     this.breakWith(why);
     return why;
   }
 
   /** Breaks the function, and throws to keep it from doing something. Catching the error changes nothing. */
-  refuse(what: string, advice?: string, place = currentPlace(this.refuse)): never {
+  refuse(what: string, advice?: string, place = currentSourceLine(this.refuse)): never {
     throw new Error(`the workflow function is broken: ${this.forbid(what, advice, place)}`);
   }
 

@@ -3,7 +3,7 @@
 import type { AnyEntity } from "../definitions/entity.ts";
 import type { AnyWorkflow } from "../definitions/workflow.ts";
 import type * as wire from "../host/wire.ts";
-import { textOf } from "../places.ts";
+import { textOf } from "../source-lines.ts";
 import { readWithSchema } from "../values/fields.ts";
 import { BadValue, decode, decodeInput, decodeState, encode, encodeOutput, encodeState } from "../values/index.ts";
 import { parse } from "../values/parse.ts";

@@ -5,8 +5,8 @@ import type { AnyStep } from "../definitions/step.ts";
 import { ChildFailed, type Fail, StepFailed, WaitFailed, WaitTimedOut } from "../errors.ts";
 import { withDetails } from "../failures.ts";
 import type * as wire from "../host/wire.ts";
-import { describe, placeOfCall } from "../places.ts";
 import { deferred, never } from "../promises.ts";
+import { describe, sourceLineOfCall } from "../source-lines.ts";
 import { BadValue, type Schema } from "../values/index.ts";
 import type { Operation } from "./cx.ts";
 import type { WorkflowFunction } from "./function.ts";
@@ -102,7 +102,7 @@ export function begin<T>(owner: WorkflowFunction, scope: Scope, at: string, crea
   owner.openByPromise.set(promise, operation);
 
   function withdraw(): boolean {
-    const place = placeOfCall(withdraw);
+    const place = sourceLineOfCall(withdraw);
     return owner.admits(place) && owner.withdraw([operation], place);
   }
   return Object.assign(promise as Promise<T>, { withdraw });

@@ -4,7 +4,7 @@ import type { RequestType } from "../definitions/names.ts";
 import { Fail } from "../errors.ts";
 import { fieldsOf } from "../failures.ts";
 import type * as wire from "../host/wire.ts";
-import { placeOfCall, textOf } from "../places.ts";
+import { sourceLineOfCall, textOf } from "../source-lines.ts";
 import { BadValue, encode } from "../values/index.ts";
 import type { WorkflowFunction } from "./function.ts";
 
@@ -70,7 +70,7 @@ export function received<In, Reply>(
   }
 
   function reply(value: Reply): Reply {
-    const at = placeOfCall(reply);
+    const at = sourceLineOfCall(reply);
     try {
       answer(at, { reply: { name, id, value: encode(`the reply to request ${name}`, value, type.reply) } });
     } catch (error) {
@@ -81,7 +81,7 @@ export function received<In, Reply>(
   }
 
   function refuse(code: string, message = "", options?: { details?: unknown }): void {
-    answer(placeOfCall(refuse), { refuse: { name, id, ...fieldsOf(new Fail(code, textOf(message), options)) } });
+    answer(sourceLineOfCall(refuse), { refuse: { name, id, ...fieldsOf(new Fail(code, textOf(message), options)) } });
   }
 
   const is = ((other: RequestType) => other.name === name) as Received<In, Reply>["is"];

@@ -22,8 +22,8 @@ import {
   required,
   type WaitOptions,
 } from "../options.ts";
-import { placeOfCall, textOf } from "../places.ts";
 import { never } from "../promises.ts";
+import { sourceLineOfCall, textOf } from "../source-lines.ts";
 import type { Attempt } from "../step/attempt.ts";
 import { readLike, readWithSchema } from "../values/fields.ts";
 import { BadValue, encode, type Schema } from "../values/index.ts";
@@ -74,7 +74,9 @@ export class ScopedCx implements Cx {
   }
 
   readonly step = <In, Out>(step: Step<In, Out>, input?: unknown, options?: plans.AnyCallOptions): Operation<Out> => {
-    return this.#begin(placeOfCall(this.step), () => plans.planStep(this.#owner, step, input, options, "registered"));
+    return this.#begin(sourceLineOfCall(this.step), () =>
+      plans.planStep(this.#owner, step, input, options, "registered"),
+    );
   };
 
   readonly run = <Out, In>(
@@ -82,7 +84,7 @@ export class ScopedCx implements Cx {
     code: (attempt: Attempt) => Out | PromiseLike<Out>,
     options: RunOptions<In, Out> = {},
   ): Operation<Out> => {
-    const place = placeOfCall(this.run);
+    const place = sourceLineOfCall(this.run);
     return this.#begin(place, () => {
       checkName(name);
       if (typeof code !== "function") throw new TypeError("cx.run needs a function; write cx.run(name, () => …)");
@@ -101,7 +103,7 @@ export class ScopedCx implements Cx {
   };
 
   readonly map = <In, Out>(step: Step<In, Out>, items: Iterable<In>, options?: MapOptions): Operation<Out[]> => {
-    const at = placeOfCall(this.map);
+    const at = sourceLineOfCall(this.map);
     return this.#begin(at, () => plans.planMap(this.#owner, step, items, options, at));
   };
 
@@ -110,7 +112,7 @@ export class ScopedCx implements Cx {
     items: Iterable<In>,
     options?: MapOptions,
   ): Operation<Settled<Out, StepFailed>[]> => {
-    const at = placeOfCall(this.mapSettled);
+    const at = sourceLineOfCall(this.mapSettled);
     return this.#begin(at, () => plans.planSettledMap(this.#owner, step, items, options, at));
   };
 
@@ -119,7 +121,7 @@ export class ScopedCx implements Cx {
     input?: unknown,
     options: ChildOptions = {},
   ): Operation<Out> => {
-    return this.#begin(placeOfCall(this.child), () => plans.planChild(workflow, input, options, "child"));
+    return this.#begin(sourceLineOfCall(this.child), () => plans.planChild(workflow, input, options, "child"));
   };
 
   readonly detach = <In>(
@@ -127,11 +129,11 @@ export class ScopedCx implements Cx {
     input?: unknown,
     options: DetachOptions = {},
   ): Operation<string> => {
-    return this.#begin(placeOfCall(this.detach), () => plans.planChild(workflow, input, options, "detach"));
+    return this.#begin(sourceLineOfCall(this.detach), () => plans.planChild(workflow, input, options, "detach"));
   };
 
   readonly wait = <T>(signal: Signal<T>, options: WaitOptions = {}): Operation<T> => {
-    return this.#begin(placeOfCall(this.wait), () => {
+    return this.#begin(sourceLineOfCall(this.wait), () => {
       const plan = plans.planWait(signal, options, undefined);
       // The journal has an entry for each wait, with or without a token.
       this.#owner.takeValue(signal.name);
@@ -141,7 +143,7 @@ export class ScopedCx implements Cx {
 
   readonly openWait = <T>(signal: Signal<T>, options: WaitOptions = {}): OpenWait<T> => {
     let token = "";
-    const wait = this.#begin(placeOfCall(this.openWait), () => {
+    const wait = this.#begin(sourceLineOfCall(this.openWait), () => {
       checkKind(signal, "signal", "cx.openWait");
       token = this.#owner.takeValue(signal.name) ?? unchecked(() => randomBytes(16).toString("hex"));
       return plans.planWait(signal, options, token);
@@ -154,7 +156,7 @@ export class ScopedCx implements Cx {
     options: ReceiveOptions = {},
   ): Operation<ReceivedOf<Types>> => {
     const list = (Array.isArray(types) ? types : [types]) as readonly RequestType[];
-    return this.#begin(placeOfCall(this.receive), () => plans.planReceive(this.#owner, list, options));
+    return this.#begin(sourceLineOfCall(this.receive), () => plans.planReceive(this.#owner, list, options));
   };
 
   readonly request = <In, Reply>(
@@ -163,12 +165,12 @@ export class ScopedCx implements Cx {
     input?: unknown,
     options: CxRequestOptions = {},
   ): Operation<Reply> => {
-    return this.#begin(placeOfCall(this.request), () => planRequest(run, type, input, options));
+    return this.#begin(sourceLineOfCall(this.request), () => planRequest(run, type, input, options));
   };
 
   readonly send = (run: Id, type: RequestType, input?: unknown, options: CxSendOptions = {}): void => {
     const owner = this.#owner;
-    const at = placeOfCall(this.send);
+    const at = sourceLineOfCall(this.send);
     const action = checked(owner, at, () => sendAction(run, type, input, options));
     if (!action || this.#scope.withdrawn) return;
     // What a handler sends is a part of its commit.
@@ -182,7 +184,7 @@ export class ScopedCx implements Cx {
   };
 
   readonly start = (workflow: AnyWorkflow, run: Id, input?: unknown): void => {
-    const at = placeOfCall(this.start);
+    const at = sourceLineOfCall(this.start);
     checked(this.#owner, at, () => {
       if (!this.#owner.start.entity) throw new TypeError("cx.start is for handlers; a workflow uses cx.detach");
       if (!this.#scope.withdrawn) this.#owner.addAction(startAction(workflow, run, input), at);
@@ -190,7 +192,7 @@ export class ScopedCx implements Cx {
   };
 
   readonly endEntity = (): void => {
-    const at = placeOfCall(this.endEntity);
+    const at = sourceLineOfCall(this.endEntity);
     checked(this.#owner, at, () => {
       if (!this.#owner.start.entity) throw new TypeError("cx.endEntity is for handlers; a workflow ends by returning");
       if (!this.#scope.withdrawn) this.#owner.addAction({ end_entity: {} }, at);
@@ -198,17 +200,17 @@ export class ScopedCx implements Cx {
   };
 
   readonly signal = <T>(run: Id, signal: Signal<T>, value?: unknown): Operation<void> => {
-    return this.#begin(placeOfCall(this.signal), () => plans.planSignal(run, signal, value));
+    return this.#begin(sourceLineOfCall(this.signal), () => plans.planSignal(run, signal, value));
   };
 
   readonly sleep = (duration: Duration): Operation<void> => {
-    return this.#begin(placeOfCall(this.sleep), () =>
+    return this.#begin(sourceLineOfCall(this.sleep), () =>
       plans.plain("sleep", { sleep: { duration_ms: ms(required("the duration of cx.sleep", duration)) } }),
     );
   };
 
   readonly sleepUntil = (time: Date): Operation<void> => {
-    return this.#begin(placeOfCall(this.sleepUntil), () =>
+    return this.#begin(sourceLineOfCall(this.sleepUntil), () =>
       plans.plain("sleep", { sleep_until: { time_ms: epochMs(required("the time of cx.sleepUntil", time)) } }),
     );
   };
@@ -217,7 +219,7 @@ export class ScopedCx implements Cx {
     ...competitors: Competitors
   ): Promise<ResultOf<Competitors[number]>> => {
     const rules = { enough: 1, tolerate: 0 };
-    const ends = this.#runBranches<ResultOf<Competitors[number]>>(placeOfCall(this.race), rules, () => {
+    const ends = this.#runBranches<ResultOf<Competitors[number]>>(sourceLineOfCall(this.race), rules, () => {
       if (competitors.length === 0) throw new TypeError("cx.race has got nothing, so it would wait forever");
       return competitors.map((one) => (one instanceof Promise && "withdraw" in one ? one : this.#competitor(one)));
     });
@@ -225,29 +227,29 @@ export class ScopedCx implements Cx {
   };
 
   readonly branches = <T>(branches: Iterable<Branch<T>>, rules: BranchOptions = {}): Promise<T[]> => {
-    const ends = this.#runBranches<T>(placeOfCall(this.branches), rules, () => this.#competitors(branches));
+    const ends = this.#runBranches<T>(sourceLineOfCall(this.branches), rules, () => this.#competitors(branches));
     return ends.then((ends) => outputsOf(ends, rules));
   };
 
   readonly branchesSettled = <T>(branches: Iterable<Branch<T>>, options: BranchOptions = {}): Promise<Settled<T>[]> => {
     const rules = { ...options, tolerate: options.tolerate ?? Number.MAX_SAFE_INTEGER };
-    const ends = this.#runBranches<T>(placeOfCall(this.branchesSettled), rules, () => this.#competitors(branches));
+    const ends = this.#runBranches<T>(sourceLineOfCall(this.branchesSettled), rules, () => this.#competitors(branches));
     return ends.then(settledOf);
   };
 
   readonly addUndo = <In>(undo: Step<Undo<In, never>, unknown>, input: In): Operation<void> => {
-    return this.#begin(placeOfCall(this.addUndo), () => plans.planAddUndo(this.#owner, undo, input));
+    return this.#begin(sourceLineOfCall(this.addUndo), () => plans.planAddUndo(this.#owner, undo, input));
   };
 
   readonly mark = (): Operation<Mark> => {
-    return this.#begin(placeOfCall(this.mark), () => ({
+    return this.#begin(sourceLineOfCall(this.mark), () => ({
       ...plans.plain("mark", { mark: {} }),
       read: ({ done }) => Number(done),
     }));
   };
 
   readonly undoTo = (mark: Mark): Operation<void> => {
-    return this.#begin(placeOfCall(this.undoTo), () =>
+    return this.#begin(sourceLineOfCall(this.undoTo), () =>
       plans.plain("undoTo", { undo_to: { mark: required("the mark of cx.undoTo", mark) } }),
     );
   };
@@ -257,14 +259,14 @@ export class ScopedCx implements Cx {
     const name = `patched.${change}`;
     if (!owner.patches.has(change)) {
       const isPatched = owner.mayRecord(name);
-      if (isPatched) owner.record(name, placeOfCall(this.patched), () => "true");
+      if (isPatched) owner.record(name, sourceLineOfCall(this.patched), () => "true");
       owner.patches.set(change, isPatched);
     }
     return owner.patches.get(change) === true;
   };
 
   readonly fold = <T>(state: T, second?: Schema<T> | FoldOptions, third?: FoldOptions): Promise<never> => {
-    const at = placeOfCall(this.fold);
+    const at = sourceLineOfCall(this.fold);
     checked(this.#owner, at, () => {
       if (this.#scope.withdrawn) return;
       const [schema, options] = !second || "~standard" in second ? [second, third] : [undefined, second];
@@ -290,21 +292,21 @@ export class ScopedCx implements Cx {
     if (text === null) return (hasInitial ? structuredClone(type.initial) : undefined) as T;
     const { state, unread } = hasInitial ? readLike(parse(text), type.initial) : readWithSchema(parse(text), type);
     if (unread.length > 0) {
-      const at = placeOfCall(this.folded);
+      const at = sourceLineOfCall(this.folded);
       if (this.#owner.admits(at)) this.#owner.addAction({ unread_fields: { fields: unread } }, at);
     }
     return state as T;
   };
 
   readonly publish = <T>(view: View<T>, value: T): void => {
-    this.#writeOrLeaveOut(placeOfCall(this.publish), `view.${view?.name}`, () => {
+    this.#writeOrLeaveOut(sourceLineOfCall(this.publish), `view.${view?.name}`, () => {
       checkKind(view, "view", "cx.publish");
       return { publish: { view: view.name, value: encode(`the view ${view.name}`, value, view.schema) } };
     });
   };
 
   readonly emit = <T>(stream: Stream<T>, piece: T): void => {
-    this.#writeOrLeaveOut(placeOfCall(this.emit), `stream.${stream?.name}`, () => {
+    this.#writeOrLeaveOut(sourceLineOfCall(this.emit), `stream.${stream?.name}`, () => {
       checkKind(stream, "stream", "cx.emit");
       return {
         emit: { stream: stream.name, pieces: [encode(`a piece of stream ${stream.name}`, piece, stream.schema)] },
@@ -313,7 +315,7 @@ export class ScopedCx implements Cx {
   };
 
   readonly setAttribute = (name: string, value: string | number | boolean): void => {
-    this.#writeOrLeaveOut(placeOfCall(this.setAttribute), `attribute.${name}`, () => {
+    this.#writeOrLeaveOut(sourceLineOfCall(this.setAttribute), `attribute.${name}`, () => {
       const isText = typeof value === "string" && value.isWellFormed();
       if (isText || typeof value === "boolean" || Number.isSafeInteger(value)) return { attribute: { name, value } };
       throw new BadValue("an attribute is a string, a boolean or an integer");
@@ -321,24 +323,26 @@ export class ScopedCx implements Cx {
   };
 
   readonly now = (): Date => {
-    return new Date(Number(this.#owner.record("now", placeOfCall(this.now), () => String(this.#owner.nowMs))));
+    return new Date(Number(this.#owner.record("now", sourceLineOfCall(this.now), () => String(this.#owner.nowMs))));
   };
 
   readonly random = (): number => {
-    const bits = this.#owner.record("random", placeOfCall(this.random), () => String(randomBytes(8).readBigUInt64BE()));
+    const bits = this.#owner.record("random", sourceLineOfCall(this.random), () =>
+      String(randomBytes(8).readBigUInt64BE()),
+    );
     return Number(BigInt(bits) >> 11n) / 2 ** 53;
   };
 
   readonly uuid = (): string => {
     const create = () => String(BigInt(`0x${randomUUID().replaceAll("-", "")}`));
-    const digits = BigInt(this.#owner.record("uuid", placeOfCall(this.uuid), create)).toString(16);
+    const digits = BigInt(this.#owner.record("uuid", sourceLineOfCall(this.uuid), create)).toString(16);
     return digits.padStart(32, "0").replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
   };
 
   readonly scheduledFor = (): ScheduledTime | undefined => {
     const [, iso, date] = TIME_IN_RUN_ID.exec(this.runId) ?? [];
     if (!iso || !date) return undefined;
-    this.#owner.scheduleZone ??= this.#recordZone(placeOfCall(this.scheduledFor));
+    this.#owner.scheduleZone ??= this.#recordZone(sourceLineOfCall(this.scheduledFor));
     return { time: new Date(iso), date, iso, zone: this.#owner.scheduleZone || undefined };
   };
 

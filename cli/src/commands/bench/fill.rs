@@ -11,7 +11,7 @@ use std::{
 };
 
 use holdfast::Client;
-use holdfast_node::backup::{self, Copies, Place, S3Settings};
+use holdfast_node::backup::{self, BackupLocation, Copies, S3Settings};
 
 use super::local::{self, Local};
 use super::workload::{
@@ -75,7 +75,7 @@ async fn prepare(client: &Client, runs: Runs, backups: &Path) -> Result<(), Fail
 pub(crate) async fn restore(from: &Path, data: &Path) -> Result<Duration, Failure> {
     let line = Progress::spinner("restoring");
     let started = Instant::now();
-    let place = Place::Folder(from.to_owned());
+    let place = BackupLocation::Folder(from.to_owned());
     let repository = place.open(&S3Settings::default()).map_err(Failure::error)?;
     let (wanted, progress) = (backup::Wanted::default(), backup::Progress::default());
     let restored = backup::restore(&repository, &wanted, data, &progress).await;

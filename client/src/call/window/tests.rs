@@ -31,7 +31,7 @@ impl Partition {
     }
 }
 
-async fn take(window: &Arc<Window>, count: usize, would_wait: bool) -> Vec<Place> {
+async fn take(window: &Arc<Window>, count: usize, would_wait: bool) -> Vec<CallPermit> {
     let places = join_all((0..count).map(|_| Arc::clone(window).take_place(would_wait)));
     places.await.into_iter().map(Result::unwrap).collect()
 }
@@ -119,7 +119,7 @@ async fn a_signal_or_a_request_does_not_wait_behind_starts() {
 }
 
 /// Calls that a partition has refused.
-async fn refused(window: &Arc<Window>, count: usize) -> Vec<Place> {
+async fn refused(window: &Arc<Window>, count: usize) -> Vec<CallPermit> {
     let places = take(window, count, true).await;
     let refusal = || async { Err::<(), _>(overloaded()) };
     join_all(places.iter().map(|place| place.attempt(refusal()))).await;
@@ -129,7 +129,7 @@ async fn refused(window: &Arc<Window>, count: usize) -> Vec<Place> {
 #[tokio::test(start_paused = true)]
 async fn refused_calls_take_turns_at_their_next_attempts_and_wait_for_no_result_in_them() {
     let places = refused(&Window::new(), 10 * SIZE_MIN).await;
-    assert!(!places.iter().any(Place::may_wait));
+    assert!(!places.iter().any(CallPermit::may_wait));
     let began = Instant::now();
     let commit = async || sleep(SECOND).map(Ok).await;
     join_all(places.iter().map(|place| place.attempt(commit()))).await;
@@ -153,5 +153,5 @@ async fn a_failover_without_an_overload_lets_all_calls_repeat_at_once() {
     let places = take(&Window::new(), 10 * SIZE_MIN, true).await;
     let late = || async { Err::<(), _>(Status::deadline_exceeded("no answer")) };
     join_all(places.iter().map(|place| place.attempt(late()))).await;
-    assert!(places.iter().all(Place::may_wait));
+    assert!(places.iter().all(CallPermit::may_wait));
 }

@@ -10,13 +10,13 @@ use super::{
 };
 use crate::{digest, journal::Digests};
 
-/// The names of the fields that lead to an object. All items of a list have the same place.
-type Place = Vec<String>;
-type IsSamePlace = fn(&Place, &Place) -> bool;
+/// The names of the fields that lead to an object. All items of a list have the same path.
+type JsonPath = Vec<String>;
+type IsSamePath = fn(&JsonPath, &JsonPath) -> bool;
 
 /// How an object of the first item differs from the recorded one.
 struct Change<'a> {
-    place: Place,
+    path: JsonPath,
     gained: Fields<'a>,
     lost: Fields<'a>,
     gained_unset: Vec<Json<'a>>,
@@ -31,7 +31,7 @@ pub(super) fn restore(changed: &ChangedInput, requested: &[Bytes]) -> Option<Vec
         .map(|item| widen(item))
         .collect::<Option<_>>()?;
     // The objects in a dictionary have other names above them in each item.
-    let guesses: [IsSamePlace; 2] = [Place::eq, |one, other| one.len() == other.len()];
+    let guesses: [IsSamePath; 2] = [JsonPath::eq, |one, other| one.len() == other.len()];
     guesses.into_iter().find_map(|is_same_place| {
         let take_back = |items| take_back(&changed.inputs.recorded, items, is_same_place);
         let (_, digests) = take_back(&widened)?;
@@ -45,17 +45,17 @@ pub(super) fn restore(changed: &ChangedInput, requested: &[Bytes]) -> Option<Vec
 fn take_back(
     recorded: &[u8],
     items: &[Bytes],
-    is_same_place: IsSamePlace,
+    is_same_place: IsSamePath,
 ) -> Option<(Vec<Bytes>, Digests)> {
     let (recorded, first) = (Json::parse(recorded)?, Json::parse(items.first()?)?);
     let mut changes = Vec::new();
-    find_changes(&recorded, &first, &mut Place::new(), &mut changes);
+    find_changes(&recorded, &first, &mut JsonPath::new(), &mut changes);
     let (mut texts, mut digests) = (Vec::new(), Vec::new());
     for item in items {
         let mut item = Json::parse(item)?;
-        for_each_object(&mut item, &mut Place::new(), &mut |fields, place| {
+        for_each_object(&mut item, &mut JsonPath::new(), &mut |fields, path| {
             let here = changes.iter();
-            for change in here.filter(|change| is_same_place(&change.place, place)) {
+            for change in here.filter(|change| is_same_place(&change.path, path)) {
                 change.take_back(fields);
             }
         });
@@ -69,27 +69,27 @@ fn take_back(
 fn find_changes<'a>(
     recorded: &Json<'a>,
     requested: &Json<'a>,
-    place: &mut Place,
+    path: &mut JsonPath,
     changes: &mut Vec<Change<'a>>,
 ) {
     match (recorded, requested) {
         (Json::Object(recorded), Json::Object(requested)) => {
-            let change = Change::between(recorded, requested, place);
+            let change = Change::between(recorded, requested, path);
             let is_known = |known: &Change<'a>| known.repeats(&change);
             if !change.is_empty() && !changes.iter().any(is_known) {
                 changes.push(change);
             }
             for (name, value) in recorded {
                 if let Some(requested) = requested.get(name) {
-                    place.push(name.clone());
-                    find_changes(value, requested, place, changes);
-                    place.pop();
+                    path.push(name.clone());
+                    find_changes(value, requested, path, changes);
+                    path.pop();
                 }
             }
         }
         (Json::Array(recorded), Json::Array(requested)) => {
             for (recorded, requested) in recorded.iter().zip(requested) {
-                find_changes(recorded, requested, place, changes);
+                find_changes(recorded, requested, path, changes);
             }
         }
         _ => {}
@@ -98,21 +98,21 @@ fn find_changes<'a>(
 
 fn for_each_object<'a>(
     json: &mut Json<'a>,
-    place: &mut Place,
-    visit: &mut impl FnMut(&mut Fields<'a>, &Place),
+    path: &mut JsonPath,
+    visit: &mut impl FnMut(&mut Fields<'a>, &JsonPath),
 ) {
     match json {
         Json::Object(fields) => {
-            visit(fields, place);
+            visit(fields, path);
             for (name, value) in fields {
-                place.push(name.clone());
-                for_each_object(value, place, visit);
-                place.pop();
+                path.push(name.clone());
+                for_each_object(value, path, visit);
+                path.pop();
             }
         }
         Json::Array(items) => {
             for item in items {
-                for_each_object(item, place, visit);
+                for_each_object(item, path, visit);
             }
         }
         Json::Scalar(_) => {}
@@ -120,7 +120,7 @@ fn for_each_object<'a>(
 }
 
 impl<'a> Change<'a> {
-    fn between(recorded: &Fields<'a>, requested: &Fields<'a>, place: &Place) -> Self {
+    fn between(recorded: &Fields<'a>, requested: &Fields<'a>, path: &JsonPath) -> Self {
         let only_in = |one: &Fields<'a>, other: &Fields<'a>| {
             let mut fields = one.clone();
             fields.retain(|name, _| name != UNSET && !other.contains_key(name));
@@ -131,7 +131,7 @@ impl<'a> Change<'a> {
         let (gained, gained_unset) = only_in(requested, recorded);
         let (lost, lost_unset) = only_in(recorded, requested);
         Self {
-            place: place.clone(),
+            path: path.clone(),
             gained,
             lost,
             gained_unset,
@@ -144,7 +144,7 @@ impl<'a> Change<'a> {
     }
 
     fn repeats(&self, other: &Self) -> bool {
-        self.place == other.place && self.gained == other.gained && self.lost == other.lost
+        self.path == other.path && self.gained == other.gained && self.lost == other.lost
     }
 
     /// A field with another value than in the first item stays, so that the digest differs.

@@ -32,7 +32,7 @@ use crate::{
         forward::Method,
         status,
     },
-    backup::{BackupError, Place, trial},
+    backup::{BackupError, BackupLocation, trial},
     partitions::Partition,
     settings::{
         at_start, backups,
@@ -487,7 +487,7 @@ impl ClusterApi {
 
     /// Refuses a place in which another node does not find what this one writes. Nodes that do not answer check that
     /// when they are back.
-    async fn verify_shared(&self, place: &Place) -> Result<(), BackupError> {
+    async fn verify_shared(&self, place: &BackupLocation) -> Result<(), BackupError> {
         let (this, nodes) = (self.0.groups.this().id.0, self.nodes());
         let others = nodes.iter().filter(|node| node.node != this);
         let mark = trial::Mark::leave(&self.0, place).await?;

@@ -55,7 +55,6 @@ use super::{
     keys::KeysApi,
     limits::LimitsApi,
     people::PeopleApi,
-    places::Place,
     requests::RequestsApi,
     runs::{RunsApi, WatchStream},
     schedules::SchedulesApi,
@@ -63,6 +62,7 @@ use super::{
     status,
     steps::StepsApi,
     streams::{FollowStream, StreamsApi, routes::READ_ROUTE},
+    wait_permits::WaitPermit,
     waits::WaitsApi,
     workers::{QueuesApi, WorkersApi},
     workflows::WorkflowsApi,
@@ -379,7 +379,7 @@ impl CallKind {
 #[derive(Default)]
 struct Admission<'a> {
     _permit: Option<SemaphorePermit<'a>>,
-    _place: Option<Place>,
+    _place: Option<WaitPermit>,
 }
 
 impl Http {

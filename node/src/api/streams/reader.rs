@@ -22,9 +22,9 @@ use crate::{
     api::{
         Api,
         access::{Caller, stream_token::StreamName},
-        places::Place,
         runs::RunsApi,
         status,
+        wait_permits::WaitPermit,
     },
     machine::SnapshotRows,
     partitions::{
@@ -63,7 +63,7 @@ pub(super) struct Reader {
     watch: Watch,
     /// What follows the last batches, if they were the newest. It saves reading the rows until they change.
     empty_page: Option<WatchedPage>,
-    _place: Place,
+    _place: WaitPermit,
 }
 
 struct WatchedPage {

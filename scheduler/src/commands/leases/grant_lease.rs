@@ -172,9 +172,9 @@ pub fn grant_local_step_leases<R: Rows>(
         let room_left = match room {
             Room::Slots(_) if run.is_item(operation) => room,
             Room::Slots(0) => continue,
-            Room::Places(0) => break,
+            Room::UsedSlots(0) => break,
             Room::Slots(free) => Room::Slots(free - 1),
-            Room::Places(free) => Room::Places(free - 1),
+            Room::UsedSlots(free) => Room::UsedSlots(free - 1),
         };
         if admit_for_lease(context, run, operation)? {
             room = room_left;

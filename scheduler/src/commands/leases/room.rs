@@ -15,7 +15,7 @@ use crate::{
     effect::Effect,
     entry::{Operation, OperationKind, SetShare, Work},
     ids::SessionId,
-    memory_indexes::{MemoryIndexes, Places},
+    memory_indexes::{MemoryIndexes, UsedSlots},
     reply::Reply,
     rows::{Fault, Key, Row, Rows, TypedRows},
     values::{
@@ -31,7 +31,7 @@ use crate::{
 pub enum Room {
     /// The worker has no capacity. The items of maps need no slots, and the leader grants the steps that find none.
     Slots(u32),
-    Places(u32),
+    UsedSlots(u32),
 }
 
 pub fn set_share<R: Rows>(
@@ -92,7 +92,7 @@ pub fn has_room(indexes: &MemoryIndexes, session: &Session) -> bool {
         .is_none_or(|capacity| capacity.free(attempts) > 0)
 }
 
-pub fn places_of(indexes: &MemoryIndexes, session: SessionId) -> Places {
+pub fn places_of(indexes: &MemoryIndexes, session: SessionId) -> UsedSlots {
     indexes.places.get(&session).copied().unwrap_or_default()
 }
 
@@ -153,7 +153,7 @@ pub fn for_driver<R: Rows>(
     let unreserved = free.saturating_sub(places.idle_drivers - u32::from(was_idle));
     let uncontested = unreserved - contenders(context.indexes(), &session, run, unreserved);
     let has_own_place = was_idle || stored.is_none();
-    Ok(Room::Places(
+    Ok(Room::UsedSlots(
         uncontested.max(u32::from(has_own_place)).min(free),
     ))
 }

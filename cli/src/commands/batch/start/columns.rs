@@ -29,12 +29,12 @@ struct Columns<'a> {
 /// A column that is a part of the input.
 struct Field {
     index: usize,
-    place: Place,
+    place: InputField,
     converter: Converter,
 }
 
 /// Where a value is in the input.
-struct Place {
+struct InputField {
     /// The names of the fields that lead to it. It is empty for the whole input.
     path: Vec<String>,
     shape: Shape,
@@ -118,7 +118,7 @@ impl<'a> Columns<'a> {
         let texts = self.fields.iter().filter(|field| field.converter.is_text());
         for field in texts.filter(|field| !types.contains_key(&field.index)) {
             let (index, name) = (field.index, self.header.cell(field.index));
-            if self.is_object && shape.is_open && Place::find(shape, name).is_none() {
+            if self.is_object && shape.is_open && InputField::find(shape, name).is_none() {
                 if !self.has_other_purpose(index) {
                     notes.push(self.no_such_field(name, shape));
                 }
@@ -151,7 +151,7 @@ impl<'a> Columns<'a> {
         &self,
         shape: &Shape,
         types: &BTreeMap<usize, CellType>,
-    ) -> Result<Vec<(usize, Place)>, String> {
+    ) -> Result<Vec<(usize, InputField)>, String> {
         let ignored = self.layout.ignore_column.iter();
         let ignored = ignored.map(|name| position(self.header, name));
         let ignored: Vec<usize> = ignored.collect::<Result<_, _>>()?;
@@ -160,17 +160,17 @@ impl<'a> Columns<'a> {
         if !self.is_object {
             let others = used.filter(|index| !self.has_other_purpose(*index));
             let index = self.whole_input(shape, &others.collect::<Vec<_>>())?;
-            let place = |index| (index, Place::whole(shape));
+            let place = |index| (index, InputField::whole(shape));
             return Ok(index.map(place).into_iter().collect());
         }
         let mut places = Vec::new();
         for index in used {
             let name = self.header.cell(index);
             let has_unknown_fields = shape.is_open || shape.properties.is_empty();
-            match Place::find(shape, name) {
+            match InputField::find(shape, name) {
                 Some(place) => places.push((index, place)),
                 None if has_unknown_fields || types.contains_key(&index) => {
-                    places.push((index, Place::unknown(name)));
+                    places.push((index, InputField::unknown(name)));
                 }
                 None if self.has_other_purpose(index) => {}
                 None => return Err(self.no_such_field(name, shape)),
@@ -216,7 +216,7 @@ impl<'a> Columns<'a> {
     }
 
     /// Refuses two columns for one field, and a required field without a column.
-    fn verify_places(&self, places: &[(usize, Place)], shape: &Shape) -> Result<(), String> {
+    fn verify_places(&self, places: &[(usize, InputField)], shape: &Shape) -> Result<(), String> {
         let line = self.header.line;
         for (index, place) in places {
             let mut others = places.iter().filter(|(other, _)| other != index);
@@ -342,7 +342,7 @@ impl Field {
     }
 }
 
-impl Place {
+impl InputField {
     fn whole(shape: &Shape) -> Self {
         Self {
             path: Vec::new(),

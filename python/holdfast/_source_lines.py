@@ -48,7 +48,7 @@ def _innermost(frames: Iterable[tuple[FrameType, int]]) -> str:
     return place
 
 
-def place_of(frame: FrameType | None = None) -> str:
+def source_line_of(frame: FrameType | None = None) -> str:
     """Where a thread is. By default, it is this one."""
     first = frame = frame or sys._getframe(1)
     while frame:
@@ -59,7 +59,7 @@ def place_of(frame: FrameType | None = None) -> str:
     return _innermost(traceback.walk_stack(first))
 
 
-def place_of_coroutine(coroutine: object) -> str:
+def source_line_of_coroutine(coroutine: object) -> str:
     """Where a coroutine waits."""
     frames = []
     while frame := getattr(coroutine, "cr_frame", None):
@@ -68,7 +68,7 @@ def place_of_coroutine(coroutine: object) -> str:
     return _innermost(reversed(frames))
 
 
-def place_of_code(function: Any) -> str:
+def source_line_of_code(function: Any) -> str:
     """Where a function is defined."""
     inner = getattr(function, "func", function)
     code = getattr(inspect.unwrap(inner) if hasattr(inner, "__wrapped__") else inner, "__code__", None)

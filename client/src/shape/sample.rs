@@ -134,7 +134,7 @@ pub(super) enum Requested {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Place {
+pub(super) struct SampleNode {
     pub(super) requested: Option<Requested>,
     /// The index of the sample that is offered.
     pub(super) sample: usize,
@@ -163,7 +163,7 @@ pub(super) struct Place {
 #[derive(Debug, Default)]
 pub(super) struct Part {
     pub(super) name: &'static str,
-    pub(super) place: Place,
+    pub(super) place: SampleNode,
     is_required: bool,
     /// The part is not offered: no sample fits, or it is another name of a field that is.
     pub(super) is_skipped: bool,
@@ -189,7 +189,7 @@ impl Part {
     }
 }
 
-impl Place {
+impl SampleNode {
     fn sample_count(&self) -> usize {
         match self.requested {
             Some(Requested::Anything) => 4,

@@ -10,7 +10,7 @@ const TRACE_CHARACTERS_MAX = 4000;
 const CAUSES_MAX = 5;
 const FRAMES_MAX = 50;
 const FRAME = /^\s*at (?:async )?(?:.*? \()?(.+?):(\d+):\d+\)?$/;
-export const UNKNOWN_PLACE = "an unknown place";
+export const UNKNOWN_SOURCE_LINE = "an unknown place";
 
 /** If a bundler has joined this package with the program, its own frames cannot be told apart. */
 const OWN_FOLDER = /(^.*[/\\](?:dist|src)[/\\])(?:shared\.c?js|places\.ts)$/.exec(pathOf(import.meta.url ?? ""))?.[1];
@@ -29,7 +29,7 @@ export interface CapturedStack {
 const formatted = new Map<string, string>();
 
 /** Returns the place of the call of a function that is running. If a library calls it, that is the call of the library. */
-export function placeOfCall(callee: Callee): string {
+export function sourceLineOfCall(callee: Callee): string {
   const [site] = callSitesAbove(callee, 1) ?? [];
   return formatted.get(keyOf(site)) ?? placeOfIndirectCall(callee);
 }
@@ -39,7 +39,7 @@ function placeOfIndirectCall(callee: Callee): string {
   const sites = callSitesAbove(callee, FRAMES_MAX) ?? [];
   const depth = sites.findIndex((site) => originOf(site.getFileName() ?? "") === "program");
   const key = (depth < 0 ? sites : sites.slice(0, depth + 1)).map(keyOf).join(" ");
-  const place = formatted.get(key) ?? currentPlace(callee);
+  const place = formatted.get(key) ?? currentSourceLine(callee);
   if (depth >= 0 || sites.length > 1) formatted.set(key, place);
   return place;
 }
@@ -49,12 +49,12 @@ function keyOf(site: NodeJS.CallSite | undefined): string {
 }
 
 /** Returns the innermost place in the program's own code. In a bundle, only `callee` hides the frames of this package. */
-export function currentPlace(callee: Callee = currentPlace): string {
-  return unchecked(() => placeIn(captureStack(callee, FRAMES_MAX).stack));
+export function currentSourceLine(callee: Callee = currentSourceLine): string {
+  return unchecked(() => sourceLineIn(captureStack(callee, FRAMES_MAX).stack));
 }
 
 /** Returns the innermost place of a stack trace that is in the program, or else in an installed package. */
-export function placeIn(stack: string): string {
+export function sourceLineIn(stack: string): string {
   let inPackage: string | undefined;
   for (const line of String(stack).split("\n")) {
     const [, url = "", number] = FRAME.exec(line) ?? [];
@@ -62,7 +62,7 @@ export function placeIn(stack: string): string {
     if (origin === "program") return `${pathOf(url)}:${number}`;
     if (origin === "package") inPackage ??= `${pathOf(url)}:${number}`;
   }
-  return inPackage ?? UNKNOWN_PLACE;
+  return inPackage ?? UNKNOWN_SOURCE_LINE;
 }
 
 /** Code without a file, such as that of `eval`, counts as Node's. */
@@ -118,7 +118,7 @@ export function textOf(value: unknown): string {
 export function describe(error: unknown, place?: string): string {
   if (!isError(error)) return `${textOf(error)} was thrown`;
   const messages = causesOf(error).map((cause) => (isError(cause) ? headOf(cause) : textOf(cause)));
-  return `${textOf(messages.join(", caused by "))} (${place ?? placeIn(String(error.stack))})`;
+  return `${textOf(messages.join(", caused by "))} (${place ?? sourceLineIn(String(error.stack))})`;
 }
 
 /** Returns the stack traces of an error and its causes. Their messages may have values that a codec has to hide. */

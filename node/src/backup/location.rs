@@ -27,7 +27,7 @@ use object_store::{
 use super::{
     BackupError, Repository, manifest::has_backups, repository::Storage, transport::Transport,
 };
-use crate::settings::backups::{Place, S3Settings};
+use crate::settings::backups::{BackupLocation, S3Settings};
 
 /// Requests to S3 are repeated for this long, unless an operator waits for the answer.
 const RETRY_MAX: Duration = Duration::from_secs(30);
@@ -53,7 +53,7 @@ impl S3Settings {
 
     fn credentials(
         &self,
-        place: &Place,
+        place: &BackupLocation,
         variable: impl Fn(&str) -> Option<String>,
     ) -> Result<Credentials, BackupError> {
         let file = self.credentials.as_deref().map(read_credentials);
@@ -105,7 +105,7 @@ impl S3Settings {
 
     fn open(
         &self,
-        place: &Place,
+        place: &BackupLocation,
         bucket: &str,
         retry_max: Duration,
         variable: impl Fn(&str) -> Option<String>,
@@ -257,7 +257,7 @@ fn read_credentials(path: &Path) -> Result<Vec<(String, String)>, BackupError> {
     Ok(values)
 }
 
-impl Place {
+impl BackupLocation {
     /// Opens a place to write backups to. A missing folder is created, and only its owner can read it, as the data of a
     /// node.
     pub fn create(&self, s3: &S3Settings) -> Result<Repository, BackupError> {
@@ -375,7 +375,7 @@ mod tests {
     fn other_users_cannot_read_the_backups_in_a_new_folder() {
         let parent = tempfile::tempdir().unwrap();
         let folder = parent.path().join("backups");
-        let place = Place::Folder(folder.clone());
+        let place = BackupLocation::Folder(folder.clone());
         place.create(&S3Settings::default()).unwrap();
         let mode = fs::metadata(&folder).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o700);
@@ -387,7 +387,7 @@ mod tests {
         let path = |name: &str| parent.path().join(name);
         fs::create_dir(path("data")).unwrap();
         symlink(path("data"), path("link")).unwrap();
-        let verify = |name: &str| Place::Folder(path(name)).verify_outside(&path("data"));
+        let verify = |name: &str| BackupLocation::Folder(path(name)).verify_outside(&path("data"));
         for inside in ["data", "data/backups/orders", "link/backups"] {
             let refused = verify(inside).unwrap_err().to_string();
             assert!(refused.contains("inside the data folder"), "{refused}");
@@ -408,7 +408,7 @@ mod tests {
             fs::create_dir_all(&manifests).unwrap();
             fs::write(manifests.join("20261220T150000Z-1a2b3c4d"), "").unwrap();
         }
-        let verify = |name: &str| Place::Folder(path(name)).verify_outside(&path("data"));
+        let verify = |name: &str| BackupLocation::Folder(path(name)).verify_outside(&path("data"));
         let refused = verify("backups/before-upgrade").unwrap_err().to_string();
         assert!(refused.contains("folder of other backups"), "{refused}");
         for accepted in ["backups", "backups/orders", "backups-2", "."] {
@@ -421,7 +421,7 @@ mod tests {
         let parent = tempfile::tempdir().unwrap();
         let path = |name: &str| parent.path().join(name);
         fs::create_dir(path("backups")).unwrap();
-        let place = Place::Folder(path("backups"));
+        let place = BackupLocation::Folder(path("backups"));
         for inside in ["backups", "backups/data/n1"] {
             let refused = place.verify_restore(&path(inside)).unwrap_err();
             assert!(refused.to_string().contains("prevent further backups"));
@@ -430,7 +430,7 @@ mod tests {
         s3().verify_restore(&path("backups")).unwrap();
     }
 
-    fn s3() -> Place {
+    fn s3() -> BackupLocation {
         "s3://backups/orders".parse().unwrap()
     }
 
