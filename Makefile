@@ -62,7 +62,7 @@ test-all: ## runs all ordinary tests; like `make test`, it needs no Docker, disp
 	scripts/test/tiers first second
 quick: ## runs the tests that need no RocksDB: those of the core, the stored formats, the messages, the client library and the manual
 	@scripts/setup $(python)
-	python3 scripts/test/run_tests.py -- -p holdfast-common -p holdfast-scheduler -p holdfast-codec -p holdfast-proto -p holdfast -p holdfast-checks --all-features --tests
+	python3 scripts/test/run_tests.py -- -p holdfast-formats -p holdfast-scheduler -p holdfast-codec -p holdfast-proto -p holdfast -p holdfast-checks --all-features --tests
 fix: ## formats the code and applies lints
 	@scripts/setup $(python_with_venv)
 	$(ready)

@@ -44,7 +44,7 @@ jobs:
             /cache/holdfast/jemalloc
             /cache/holdfast/released
             /cache/holdfast/rocksdb
-          key: ${{ inputs.name }}-${{ hashFiles('Cargo.lock', 'released/list') }}
+          key: ${{ inputs.name }}-${{ hashFiles('Cargo.lock', 'tests/released/list') }}
           restore-keys: ${{ inputs.name }}-
       # rustup refuses a home folder that is not that of the user.
       - run: HOME=/root ${{ inputs.command }}

@@ -66,7 +66,7 @@ pub mod stderr;
 pub mod tls;
 pub mod trace;
 
-pub use holdfast_common::{collected, details, once, partition, shell};
+pub use holdfast_formats::{collected, details, once, partition, shell};
 
 /// The size of a message that can have three large payloads: the output of a step, the input of the next one, and the
 /// output of the run.

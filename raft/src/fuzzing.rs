@@ -1,6 +1,6 @@
 //! Entry points for fuzzing the decoders of this crate: peer messages, stored records and snapshot streams.
 //!
-//! Each function panics if a decoder breaks its promise. The fuzzing programs are in `fuzz/`.
+//! Each function panics if a decoder breaks its promise. The fuzzing programs are in `tests/fuzz/`.
 
 use std::fmt::Debug;
 use std::sync::{Arc, OnceLock};

@@ -49,5 +49,5 @@ pub mod trouble;
 pub mod values;
 pub mod views;
 
-pub use holdfast_common::{collected, details};
-use holdfast_common::{partition, shell};
+pub use holdfast_formats::{collected, details};
+use holdfast_formats::{partition, shell};

@@ -32,7 +32,7 @@ def holdfast_programs() -> Path:
 
 
 def newest_release() -> str:
-    return (ROOT / "released/list").read_text().splitlines()[-1].split()[0]
+    return (ROOT / "tests/released/list").read_text().splitlines()[-1].split()[0]
 
 
 def sources_of(release: str) -> Path:

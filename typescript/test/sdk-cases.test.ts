@@ -8,7 +8,7 @@ import { testCluster } from "holdfast/testing";
 import { type Case, Stage } from "./sdk-cases/stage.ts";
 import { CHANGES, changeGuesses } from "./support/guesses.ts";
 
-const FOLDER = new URL("../../sdk-cases/", import.meta.url);
+const FOLDER = new URL("../../tests/sdk-cases/", import.meta.url);
 const SAME_AFTER_CRASHES = ["output", "fails", "details", "children", "executed", "replies"];
 
 function filesIn(folder: URL, suffix: string): string[] {

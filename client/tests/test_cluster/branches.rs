@@ -1,6 +1,6 @@
 //! Branches with many events at once, in large numbers, and in a cancelled run.
 //!
-//! `sdk-cases/branches.json` has their rules.
+//! `tests/sdk-cases/branches.json` has their rules.
 
 use tokio::sync::mpsc;
 

@@ -1,7 +1,7 @@
-//! `jepsen fuzz`: builds the fuzz targets in `fuzz/` and runs each of them for a given CPU time.
+//! `jepsen fuzz`: builds the fuzz targets in `tests/fuzz/` and runs each of them for a given CPU time.
 //!
 //! The canary target, which must fail, runs first: a fuzzer that does not find its bug proves nothing. Inputs that
-//! crash a target are kept in `fuzz/artifacts/TARGET`, its corpus in `fuzz/corpus/TARGET`.
+//! crash a target are kept in `tests/fuzz/artifacts/TARGET`, its corpus in `tests/fuzz/corpus/TARGET`.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -60,7 +60,7 @@ pub struct Fuzz {
     #[arg(long)]
     seed: Option<u64>,
     /// The folder of the fuzz targets
-    #[arg(long, default_value = "fuzz")]
+    #[arg(long, default_value = "tests/fuzz")]
     folder: PathBuf,
     /// A folder with targets that are already built; by default they are built now
     #[arg(long)]
@@ -140,7 +140,7 @@ impl Fuzz {
     fn build(&self) -> io::Result<PathBuf> {
         let host = format!("{}-unknown-linux-gnu", std::env::consts::ARCH);
         let target_folder = std::env::var_os("CARGO_TARGET_DIR").map_or_else(
-            || self.folder.join("../target/fuzz"),
+            || self.folder.join("../../target/fuzz"),
             |folder| PathBuf::from(folder).join("fuzz"),
         );
         let status = Command::new("cargo")

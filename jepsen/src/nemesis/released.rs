@@ -4,7 +4,9 @@ use std::path::PathBuf;
 
 /// The number and the commit of the newest release.
 fn newest_in_list() -> (&'static str, &'static str) {
-    let newest = include_str!("../../../released/list").lines().next_back();
+    let newest = include_str!("../../../tests/released/list")
+        .lines()
+        .next_back();
     let fields = newest.and_then(|line| line.split_once(' '));
     fields.unwrap_or_default()
 }

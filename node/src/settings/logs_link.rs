@@ -1,6 +1,6 @@
 //! The setting `logs.link`: the template of a URL at which a company keeps the logs of an attempt.
 //!
-//! `console/src/lib/links/logs-link.ts` fills in the same template. Both are tested with `sdk-cases/logs-links.json`.
+//! `console/src/lib/links/logs-link.ts` fills in the same template. Both are tested with `logs_link_cases.json`.
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
@@ -98,7 +98,7 @@ mod tests {
 
     #[test]
     fn the_values_of_an_attempt_stay_text_in_its_link() {
-        let cases = include_str!("../../../sdk-cases/logs-links.json");
+        let cases = include_str!("logs_link_cases.json");
         let cases: Vec<serde_json::Value> = serde_json::from_str(cases).unwrap();
         for case in cases {
             let text = |field: &str| case[field].as_str().unwrap();

@@ -22,7 +22,7 @@ from .helpers import Helpers
 from .threads import pause
 
 # The first attempt of a step with `once` saves this before it writes. So an undo knows what a missing row means.
-# `common/src/once.rs` has the same value.
+# `proto/formats/src/once.rs` has the same value.
 MARK = "holdfast.once"
 MARK_JSON = f'"{MARK}"'
 _RENEWAL_ARRIVES_WITHIN_S = 0.005

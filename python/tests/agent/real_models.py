@@ -1,4 +1,4 @@
-"""Models with the real libraries of their providers, which talk to the mock in sdk-cases/provider."""
+"""Models with the real libraries of their providers, which talk to the mock in tests/sdk-cases/provider."""
 
 from typing import Any
 

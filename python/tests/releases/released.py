@@ -14,11 +14,11 @@ from support import Node, until
 ROOT = Path(__file__).parents[3]
 WITHIN_S = 600
 
-ALL_RELEASES = [line.split()[0] for line in (ROOT / "released/list").read_text().splitlines()]
+ALL_RELEASES = [line.split()[0] for line in (ROOT / "tests/released/list").read_text().splitlines()]
 
 
 def folder_of(release: str) -> Path:
-    return ROOT / "released" / release
+    return ROOT / "tests/released" / release
 
 
 def releases_with(path: str) -> list[str]:
@@ -50,7 +50,7 @@ def built(release: str, program: str) -> str:
 
 
 def stage_of(release: str, packages: Literal["today", "own"]) -> Path:
-    """The folder in which `released/stage` has put the programs of a release, with today's packages or its own."""
+    """The folder in which `tests/released/stage` has put the programs of a release, with today's packages or its own."""
     return Path(os.environ["STAGES"], release, packages)
 
 

@@ -19,7 +19,7 @@ def marked_if_past(release: str) -> Any:
 
 def open_data(release: str, office: str, **variables: str) -> None:
     arguments = [str(folder_of(release)), os.environ["HOLDFAST_BIN"], office]
-    printed = execute([ROOT / "released/open-data", *arguments], PYTHON=sys.executable, **variables)
+    printed = execute([ROOT / "tests/released/open-data", *arguments], PYTHON=sys.executable, **variables)
     assert "open as they were" in printed and "continue to their ends" in printed
 
 

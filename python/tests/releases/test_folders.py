@@ -11,7 +11,7 @@ RELEASES = releases_with("folder.tar.gz")
 
 
 def open_folder(release: str, *programs: str, **variables: str) -> None:
-    script = ROOT / "released/open-folder"
+    script = ROOT / "tests/released/open-folder"
     printed = execute([script, folder_of(release), *programs], PYTHON=sys.executable, **variables)
     assert "continue to their ends" in printed
 

@@ -65,7 +65,7 @@ def complete_order(node: Node, program: list[str]) -> None:
 
 def test_every_released_program_is_compiled() -> None:
     usage = subprocess.run([os.environ["RELEASED_PROGRAMS"]], capture_output=True, text=True, check=False)
-    files = [file for file in ROOT.glob("released/*/client/*.rs") if "fn main(" in file.read_text()]
+    files = [file for file in ROOT.glob("tests/released/*/client/*.rs") if "fn main(" in file.read_text()]
     assert set(usage.stderr.splitlines()[1:]) == {f"{file.parents[1].name}/{file.stem}" for file in files}
 
 

@@ -14,7 +14,7 @@ import holdfast as hf
 from guesses import CHANGES, change_guesses
 from holdfast.testing import Cluster
 
-FOLDER = Path(__file__).parents[3] / "sdk-cases"
+FOLDER = Path(__file__).parents[3] / "tests/sdk-cases"
 CASES = {name: case for file in sorted(FOLDER.glob("*.json")) for name, case in json.loads(file.read_text()).items()}
 
 

@@ -15,7 +15,7 @@ import { Emitter } from "./emitter.ts";
 
 /**
  * The first attempt of a step with `once` saves this before it writes. So an undo knows what a missing row means.
- * common/src/once.rs has the same value.
+ * proto/formats/src/once.rs has the same value.
  */
 export const MARK = "holdfast.once";
 /** A longer timer of Node would fire at once. */

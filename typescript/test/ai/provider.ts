@@ -1,4 +1,4 @@
-// The real libraries of three providers, and the mock in sdk-cases/provider that they talk to.
+// The real libraries of three providers, and the mock in tests/sdk-cases/provider that they talk to.
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -34,7 +34,7 @@ export interface Conversation {
 
 /** Starts the mock, and returns a function that creates a conversation. The README of the mock has the arguments. */
 export async function startProvider(owner: Owner) {
-  const cwd = new URL("../../../sdk-cases", import.meta.url);
+  const cwd = new URL("../../../tests/sdk-cases", import.meta.url);
   const server = spawn("python3", ["-B", "-m", "provider"], { cwd, stdio: ["pipe", "pipe", "inherit"] });
   const ended = once(server, "exit");
   owner.after(() => {

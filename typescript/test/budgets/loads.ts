@@ -1,4 +1,4 @@
-// Plays a load of budgets/src/loads.rs with the TypeScript SDK, for `scripts/test/budgets`: `loads.ts LOAD SIZE`.
+// Plays a load of tests/budgets/src/loads.rs with the TypeScript SDK, for `scripts/test/budgets`: `loads.ts LOAD SIZE`.
 
 import assert from "node:assert/strict";
 import { EventEmitter, once } from "node:events";

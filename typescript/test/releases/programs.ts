@@ -1,6 +1,6 @@
 // Programs of every release type-check and pass their tests with today's package, as npm installs it.
 //
-// Only `scripts/test/releases` runs this file, after `released/stage` has put the programs into the folder STAGES.
+// Only `scripts/test/releases` runs this file, after `tests/released/stage` has put the programs into the folder STAGES.
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";

@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { brokenFacts, interfaceOf } from "./interface.ts";
 
-const FOLDER = join(import.meta.dirname, "../../../released");
+const FOLDER = join(import.meta.dirname, "../../../tests/released");
 const linesOf = (bytes: Buffer) => bytes.toString().trimEnd().split("\n");
 
 export const RELEASES = linesOf(readFileSync(join(FOLDER, "list")))

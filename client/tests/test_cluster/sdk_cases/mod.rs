@@ -50,7 +50,7 @@ enum Action {
 }
 
 fn folder() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../sdk-cases")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/sdk-cases")
 }
 
 /// Creates a test for each file of test cases.

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import cases from '../../../../sdk-cases/logs-links.json';
+import cases from '../../../../node/src/settings/logs_link_cases.json';
 import { logsLink } from './logs-link';
 
 test.each(cases)('the values of an attempt stay text in $template', ({ template, run, link }) => {

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use holdfast_common::once;
+use holdfast_formats::once;
 
 use crate::{
     apply_context::ApplyContext,

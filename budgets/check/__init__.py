@@ -1,1 +1,0 @@
-"""Measures the loads of budgets/budgets.toml, and compares their counts with it."""
