@@ -33,8 +33,13 @@ simulate = "$$CARGO_TARGET_DIR/sim/jepsen-sim"
 simulate_clusters = $(simulate) --jobs $(processors)
 
 .PHONY: $(shell sed -n 's/^\([a-z-]*\):.*/\1/p' Makefile)
+# What most people need.
+usual_targets = demo demo-python demo-typescript test test-all quick fix lint ci chaos dist wheel npm package book
 help:
-	@awk -F ':.*## ' '/^## / { print "\n" substr($$0, 4) } /^[a-z-]+:.*## / { printf "  %-22s%s\n", $$1, $$2 }' Makefile
+	@for target in $(usual_targets); do awk -F ':.*## ' -v name=$$target '$$1 == name { printf "  %-18s%s\n", $$1, $$2 }' Makefile; done
+	printf '\n`make help-all` also lists the single checks and tests, the tests under faults, and the benchmarks.\n'
+help-all:
+	@awk -F ':.*## ' '/^## / { print "\n" substr($$0, 4) } /^[a-z-]+:.*## / { printf "  %-24s%s\n", $$1, $$2 }' Makefile
 
 ## Everyday tasks
 demo: ## runs 30 orders on three nodes, kills the leader and audits the result (KILL=worker kills a worker; STAY=1 lets you do it again in the console)
