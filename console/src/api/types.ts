@@ -1,4 +1,4 @@
-/** Short names for the types of the HTTP API, all derived from `schema.d.ts`, which is generated from docs/openapi.json. */
+/** Short names for the types of the HTTP API, all derived from `schema.d.ts`, which the build generates from docs/openapi.json. */
 import type { components, paths } from './schema';
 
 export type Method = 'get' | 'post' | 'put' | 'delete';
