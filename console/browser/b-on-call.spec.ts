@@ -112,9 +112,9 @@ test("did last night's job work?", SHORT, async ({ page }) => {
 });
 
 test('what starts tonight?', SHORT, async ({ page }) => {
-  await ask(page);
+  await ask(page, link(page, 'Runs'));
   await expect(row(page, 'late').locator('.run-started')).toHaveText(/^in 2 h/);
-  await link(page, 'Upcoming').click();
+  await ask(page, link(page, 'Upcoming'));
   await expect(page.locator('tbody a.id')).toHaveText(['early', 'nightly', 'late']);
   await expectGoodLooks(page, 'on-call-upcoming');
   expect(await shop.holdfast('schedule', 'upcoming', '-o', 'id')).toMatch(/^early\nnightly\/\S+\nlate\n$/);

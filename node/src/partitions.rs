@@ -31,7 +31,8 @@ use holdfast_scheduler::{
     entry::{ClientCommand, StorePart, Work},
     explain::{Queues, VisitPartition},
     ids::{LimitName, PartitionId, RequestId, RunId, SerialKey, SessionId, Ticket},
-    memory_indexes::{MemoryIndexes, Places},
+    leader::Claims,
+    memory_indexes::{MemoryIndexes, UsedSlots},
     rows::{Fault, ReadRows, TypedRows},
     time::Timestamp,
     values::outgoing::OutgoingKey,
@@ -75,7 +76,7 @@ pub struct Partition {
     pub clock: Arc<GroupClock>,
     pub streams: Streams,
     pub drains: Drains,
-    pub claims: parking_lot::Mutex<holdfast_scheduler::leader::Claims>,
+    pub claims: Mutex<Claims>,
     /// Replays that this node has requested from workers.
     pub replays: PendingReplays,
     pub run_metrics: RunMetrics,
@@ -301,7 +302,7 @@ impl Queues for PartitionQueues {
         self.indexes.read().first_of_key(key)
     }
 
-    fn places(&self, session: SessionId) -> Places {
+    fn places(&self, session: SessionId) -> UsedSlots {
         self.indexes.read().places(session)
     }
 

@@ -28,11 +28,11 @@ use crate::{
     serial_queue,
     time::{Millis, Timestamp},
     trouble,
-    values::reason::Reason,
     values::{
         ended_runs::{EndedRuns, minute_of_day},
         limit::Limit,
         loss::Loss,
+        reason::Reason,
         run::{FinishedRun, LastFold, Mode, PartitionRow, RestartData, Run, Session},
     },
 };

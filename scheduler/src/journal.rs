@@ -9,8 +9,7 @@ use crate::{
     levels,
     reply::{ItemOutcomes, JournalRow, Outcome},
     rows::{Key, Row, Rows},
-    values::note::Note,
-    values::run::Run,
+    values::{note::Note, run::Run},
 };
 
 impl<R: Rows> ApplyContext<'_, R> {

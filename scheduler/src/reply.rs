@@ -13,8 +13,10 @@ use crate::{
     },
     shell,
     time::{Millis, Timestamp, format_span},
-    values::note::Note,
-    values::{cluster_call::CallTarget, limit::LimitSpec, outgoing::FailureOrigin, run::KeySource},
+    values::{
+        cluster_call::CallTarget, limit::LimitSpec, note::Note, outgoing::FailureOrigin,
+        run::KeySource,
+    },
 };
 
 #[derive(Debug, Clone, PartialEq, Eq)]

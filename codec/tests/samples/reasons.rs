@@ -97,6 +97,7 @@ pub fn reasons() -> Vec<Reason> {
     reasons
 }
 
+#[expect(clippy::too_many_lines, reason = "one sample for each variant")]
 pub fn notes() -> Vec<Note> {
     let (by, reason, error) = (
         || "ada".to_owned(),

@@ -177,7 +177,7 @@ fn open_partition(
         clock,
         streams: Streams::default(),
         drains: Drains::default(),
-        claims: parking_lot::Mutex::default(),
+        claims: Mutex::default(),
         replays: PendingReplays::default(),
         run_metrics: RunMetrics::default(),
         watchers: Watchers::default(),

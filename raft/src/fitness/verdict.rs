@@ -92,7 +92,7 @@ impl Reports {
                     .iter()
                     .flatten()
                     .any(|other| *other != node && self.0.contains_key(other)),
-            "{node} is unfit, but no other node can take over"
+            "{node:?} is unfit, but no other node can take over"
         );
         // If some nodes find it quick, the fault may as well be with the others.
         (is_unfit || quick.is_empty()).then(|| Slowness {

@@ -49,8 +49,8 @@ use crate::{
     reply::{AdvanceOutcome, Advanced, End, JournalRow, Outcome, Rejected, Reply},
     rows::{Fault, Key, Row, Rows, TypedRows},
     time::Timestamp,
-    values::reason::{Divergence, Reason},
     values::{
+        reason::{Divergence, Reason},
         run::{DriverLease, LastAdvance, Mode, Run},
         step::truncated,
         warning::add_warnings,

@@ -7,8 +7,10 @@ use crate::{
     ids::{OperationNo, RunId},
     rows::{Fault, Key, KeyRange, ReadRows, Row, TypedRows},
     time::Timestamp,
-    values::reason::Reason,
-    values::run::{Mode, Run},
+    values::{
+        reason::Reason,
+        run::{Mode, Run},
+    },
 };
 
 /// The sentence that [`super::run`] returns, as far as a log may contain it. `None` if the run is not open.

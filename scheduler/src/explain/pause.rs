@@ -6,8 +6,8 @@ use crate::{
     rows::{Fault, ReadRows, TypedRows},
     shell,
     time::{Timestamp, format_span},
-    values::reason::Reason,
     values::{
+        reason::Reason,
         run::{Mode, Run},
         step::Attempts,
     },

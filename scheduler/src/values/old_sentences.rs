@@ -16,6 +16,7 @@ use crate::{
 
 impl Reason {
     /// What a partition at this level stores.
+    #[must_use]
     pub fn into_stored(self, level: FeatureLevel) -> Self {
         if level >= levels::FACTS_IN_ROWS {
             return self;
@@ -61,6 +62,7 @@ impl Reason {
 
 impl Note {
     /// What a partition at this level stores.
+    #[must_use]
     pub fn into_stored(self, level: FeatureLevel) -> Self {
         if level >= levels::FACTS_IN_ROWS {
             return self;

@@ -148,6 +148,7 @@ fn is_of_guest(error: &str) -> bool {
 }
 
 impl fmt::Display for Reason {
+    #[expect(clippy::too_many_lines, reason = "one sentence for each variant")]
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         const RESUME_OR_FOLD: &str =
             "resume the run to allow as much again, and fold the journal in long loops";

@@ -693,14 +693,14 @@ impl Choices {
         }
     }
 
-    fn reason(&mut self) -> Box<Reason> {
+    fn reason(&mut self) -> Reason {
         let text = Reason::Text(self.text());
-        Box::new(self.text_or_one_of(text, crate::samples::reasons()))
+        self.text_or_one_of(text, crate::samples::reasons())
     }
 
-    fn note(&mut self) -> Box<Note> {
+    fn note(&mut self) -> Note {
         let text = Note::Text(self.text());
-        Box::new(self.text_or_one_of(text, crate::samples::notes()))
+        self.text_or_one_of(text, crate::samples::notes())
     }
 
     fn text_or_one_of<T>(&mut self, text: T, facts: Vec<T>) -> T {
@@ -716,12 +716,12 @@ impl Choices {
             1 => Mode::Scheduled { at: self.time() },
             2 => Mode::Undoing { end: self.end() },
             3 => Mode::Paused {
-                reason: self.reason(),
+                reason: Box::new(self.reason()),
                 by_system: self.flag(),
                 resume_state: self.resume_state(),
             },
             _ => Mode::Quarantined {
-                evidence: self.reason(),
+                evidence: Box::new(self.reason()),
                 resume_state: self.resume_state(),
             },
         }
@@ -937,7 +937,7 @@ impl Choices {
             }),
             operations: self.list(Self::operation),
             cancel: self.maybe(Self::text),
-            note: self.maybe(Self::note),
+            note: self.maybe(Self::note).map(Box::new),
         }
     }
 

@@ -11,7 +11,7 @@ use holdfast_scheduler::{
     effect::Needs,
     ids::{Name, SessionId, Version},
     leader::QueueOverview,
-    memory_indexes::{ReadyIndex, WaitPermits},
+    memory_indexes::{ReadyIndex, UsedSlots},
     values::run::Session,
     views::{self, WorkflowView},
 };
@@ -92,7 +92,7 @@ impl QueueInfos {
         }
     }
 
-    fn add_worker(&mut self, session: &Session, places: WaitPermits) {
+    fn add_worker(&mut self, session: &Session, places: UsedSlots) {
         self.of_session.insert(session.id, session.queue.clone());
         if session.leaving {
             return;

@@ -62,7 +62,7 @@ impl Consensus {
                 Choice::Elect { candidate, vote } if last_choice != Some(choice) => {
                     debug_assert!(
                         choice::has_longest_log(candidate, &voters),
-                        "{candidate} is to be elected with a short log"
+                        "{candidate:?} is to be elected with a short log"
                     );
                     last_choice = self.start_election(candidate, vote).await.then_some(choice);
                 }

@@ -12,9 +12,11 @@ use crate::{
     levels,
     reply::{Reply, Status},
     rows::{Fault, ReadRows, Rows, TypedRows},
-    values::note::Note,
-    values::reason::{Divergence, Reason},
-    values::run::{REFUSALS_MAX, Run},
+    values::{
+        note::Note,
+        reason::{Divergence, Reason},
+        run::{REFUSALS_MAX, Run},
+    },
     views,
 };
 

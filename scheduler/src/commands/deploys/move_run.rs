@@ -11,8 +11,10 @@ use crate::{
     levels,
     reply::{Rejected, Reply},
     rows::{Fault, Rows, TypedRows},
-    values::note::Note,
-    values::run::{Run, VersionRow},
+    values::{
+        note::Note,
+        run::{Run, VersionRow},
+    },
 };
 
 pub fn apply<R: Rows>(

@@ -8,8 +8,7 @@ use crate::{
     entry::{Advance, Warning},
     levels,
     rows::{Fault, Rows, TypedRows},
-    values::note::Note,
-    values::run::Run,
+    values::{note::Note, run::Run},
 };
 
 /// Changes the version of a run that has just folded, if an operator or its function has asked for that. The choice of

@@ -12,10 +12,10 @@ use crate::{
     levels,
     reply::{End, Outcome},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows, TypedRows},
-    values::reason::Reason,
     values::{
         dead_letter::is_mistake,
         outgoing::{FailureOrigin, UNANSWERED},
+        reason::Reason,
         request::WhichTry,
         run::{FinishedRun, Run},
         step::{Step, truncated},

@@ -17,8 +17,8 @@ use crate::{
     large_payload,
     reply::{End, Rejected, Reply},
     rows::{Fault, Rows},
-    values::note::Note,
     values::{
+        note::Note,
         run::{Mode, Run},
         step::truncated,
     },

@@ -12,11 +12,12 @@ use crate::{
     },
     effect::Effect,
     entry::{Attach, EntitySpec, LimitSpec},
-    ids::{LimitName, Name, ProcessId, Protocol, SessionId, Version},
+    ids::{FeatureLevel, LimitName, Name, ProcessId, Protocol, SessionId, Version},
     levels, limit_families,
     reply::{Rejected, Reply},
     rows::{Fault, Key, Row, Rows, TypedRows},
     shell,
+    time::Timestamp,
     values::run::{Session, VersionRow, Workflow},
 };
 
@@ -38,36 +39,13 @@ fn attach<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Attach) -> Resul
             Some(_) | None => return Ok(Rejected::SessionEnded(id).into()),
         },
     };
-    let protocol = if context.level >= levels::PROTOCOLS_RECORDED {
-        command.protocol
-    } else {
-        Protocol::FIRST
-    };
     let known = context.session(id)?;
-    let capacity = command.capacity.map(|new| {
-        let known = known.as_ref().and_then(|known| known.capacity);
-        known.map_or(new, |known| known.with_newest(new.share))
-    });
-    let stores_limits = context.level >= levels::LIMITS_FOLLOW_WORKERS;
-    let limits = declared_limits(command).filter(|_| stores_limits);
-    let session = Arc::new(Session {
-        id,
-        process: command.process.clone(),
-        worker: command.worker.clone(),
-        queue: command.queue.clone(),
-        workflows: command.workflows.clone(),
-        steps: command.steps.clone(),
-        slots: command.slots,
-        capacity,
-        since,
-        leaving: false,
-        protocol,
-        limits: limits.cloned().collect(),
-        build: command
-            .build
-            .clone()
-            .filter(|_| context.level >= levels::BUILDS),
-    });
+    let session = Arc::new(session_of(
+        command,
+        (id, since),
+        known.as_deref(),
+        context.level,
+    ));
     if known
         .as_ref()
         .is_none_or(|known| known.build != session.build)
@@ -97,15 +75,50 @@ fn attach<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Attach) -> Resul
         workflows: command.workflows.clone(),
         steps: command.steps.clone(),
         slots: command.slots,
-        protocol,
+        protocol: session.protocol,
     });
-    if let Some(capacity) = capacity {
+    if let Some(capacity) = session.capacity {
         context.emit(Effect::CapacityChanged(id, capacity));
     }
     Ok(Reply::Attached {
         session: id,
         warnings,
     })
+}
+
+/// `known` is the same session before this attach.
+fn session_of(
+    command: &Attach,
+    (id, since): (SessionId, Timestamp),
+    known: Option<&Session>,
+    level: FeatureLevel,
+) -> Session {
+    let protocol = if level >= levels::PROTOCOLS_RECORDED {
+        command.protocol
+    } else {
+        Protocol::FIRST
+    };
+    let capacity = command.capacity.map(|new| {
+        let known = known.and_then(|known| known.capacity);
+        known.map_or(new, |known| known.with_newest(new.share))
+    });
+    let stores_limits = level >= levels::LIMITS_FOLLOW_WORKERS;
+    let limits = declared_limits(command).filter(|_| stores_limits);
+    Session {
+        id,
+        process: command.process.clone(),
+        worker: command.worker.clone(),
+        queue: command.queue.clone(),
+        workflows: command.workflows.clone(),
+        steps: command.steps.clone(),
+        slots: command.slots,
+        capacity,
+        since,
+        leaving: false,
+        protocol,
+        limits: limits.cloned().collect(),
+        build: command.build.clone().filter(|_| level >= levels::BUILDS),
+    }
 }
 
 /// A spec that restricts nothing would remove the declaration of the limit.

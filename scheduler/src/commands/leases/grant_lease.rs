@@ -28,9 +28,9 @@ use crate::{
     levels,
     reply::{Reply, StepGrant},
     rows::{Fault, Rows, TypedRows},
-    values::reason::Reason,
     values::{
         limit_waiter::UndoLimits,
+        reason::Reason,
         run::{KeySource, Run},
         step::{PendingUndo, Phase, Step},
     },

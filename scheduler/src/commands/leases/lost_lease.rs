@@ -22,8 +22,7 @@ use crate::{
     levels,
     reply::Outcome,
     rows::{Fault, Rows},
-    values::ended_operations::OUTCOME_UNKNOWN,
-    values::reason::Reason,
+    values::{ended_operations::OUTCOME_UNKNOWN, reason::Reason},
     values::{
         retry_policy::GiveUp,
         run::{LOSSES_BEFORE_QUARANTINE, Run},

@@ -9,8 +9,8 @@ use crate::{
     reply::{End, JournalRow},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows},
     time::Timestamp,
-    values::note::Note,
     values::{
+        note::Note,
         run::{FinishedRun, KeptOperations, Run},
         step::truncated,
     },

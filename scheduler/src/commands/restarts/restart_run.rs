@@ -31,9 +31,9 @@ use crate::{
     reply::{JournalRow, Outcome, Rejected, Reply},
     rows::{Fault, Key, Row, Rows, TypedRows},
     serial_queue,
-    values::note::Note,
     values::{
         child::ParentRun,
+        note::Note,
         run::{
             FinishedRun, Inherited, KeptOperations, OpenKind, Run, TimeLimit, Tries, VersionRow,
         },

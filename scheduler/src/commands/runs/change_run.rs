@@ -35,8 +35,8 @@ use crate::{
     levels,
     reply::{End, Rejected, Reply},
     rows::{Fault, Rows, TypedRows},
-    values::note::Note,
     values::{
+        note::Note,
         run::{Mode, Run},
         step::{Attempts, PendingUndo, truncated},
     },

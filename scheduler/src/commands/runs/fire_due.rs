@@ -30,8 +30,10 @@ use crate::{
     serial_queue,
     time::Timestamp,
     trouble,
-    values::note::Note,
-    values::run::{Mode, OpenKind, Run},
+    values::{
+        note::Note,
+        run::{Mode, OpenKind, Run},
+    },
 };
 
 /// Each run has a savepoint of its own.

@@ -13,8 +13,10 @@ use crate::{
     ids::{PayloadId, Seq, Token},
     large_payload,
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows, TypedRows},
-    values::reason::Reason,
-    values::run::{OpenKind, Run},
+    values::{
+        reason::Reason,
+        run::{OpenKind, Run},
+    },
 };
 
 /// Timers and waits end with the workflow function that opened them. Steps that it had withdrawn stay

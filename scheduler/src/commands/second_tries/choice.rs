@@ -7,9 +7,9 @@ use crate::{
     apply_context::ApplyContext,
     entry::Choice,
     rows::{Fault, Rows},
-    values::note::Note,
     values::{
         leftover::{Inheritance, Leftover, Signature},
+        note::Note,
         run::Run,
     },
 };

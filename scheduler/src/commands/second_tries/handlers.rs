@@ -11,10 +11,10 @@ use crate::{
     levels, losses,
     reply::End,
     rows::{Fault, Key, ReadRows, Row, Rows, TypedRows},
-    values::note::Note,
     values::{
         ended_operations::EffectState,
         leftover::{Inheritance, Leftover, SecondTry, SignatureKind},
+        note::Note,
         outgoing::RequestTry,
         request::{OpenRequest, RequestInput, RequestRecord, WhichTry},
         run::Run,

@@ -17,8 +17,8 @@ use crate::{
     reply::{End, Outcome},
     rows::{Fault, Rows},
     time::Millis,
-    values::reason::Reason,
     values::{
+        reason::Reason,
         retry_policy::{DelayInputs, GiveUp, Jitter, RetryDecision},
         run::{Mode, Run},
         step::{Phase, failure_of, poll_delay, truncated},

@@ -27,8 +27,8 @@ use crate::{
     reply::{Rejected, Reply},
     rows::{Fault, Rows, TypedRows},
     shell,
-    values::note::Note,
     values::{
+        note::Note,
         run::Run,
         step::{Attempts, Phase, truncated},
     },

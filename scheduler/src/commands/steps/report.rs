@@ -24,8 +24,7 @@ use crate::{
     large_payload, levels,
     reply::{Outcome, Rejected, Reply, Reported},
     rows::{Fault, Rows, TypedRows},
-    values::note::Note,
-    values::run::Run,
+    values::{note::Note, run::Run},
 };
 
 pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Report) -> Result<Reply, Fault> {

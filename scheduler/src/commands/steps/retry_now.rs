@@ -16,8 +16,8 @@ use crate::{
     ids::{Name, OperationNo},
     reply::{Rejected, Reply},
     rows::{Fault, Rows},
-    values::note::Note,
     values::{
+        note::Note,
         run::Run,
         step::{AttemptState, Attempts},
     },

@@ -26,9 +26,9 @@ use crate::{
     reply::Outcome,
     rows::{Fault, Rows},
     time::Timestamp,
-    values::note::Note,
-    values::reason::Reason,
     values::{
+        note::Note,
+        reason::Reason,
         retry_policy::{DelayInputs, Jitter, RetryDecision, RetryPolicy},
         run::{OpenKind, OpenOperation, Run},
         step::{AttemptState, Attempts, Phase, failure_of, poll_delay},

@@ -19,8 +19,10 @@ use crate::{
     journal::Delivery,
     reply::{Outcome, Rejected, Reply},
     rows::{Fault, Key, Row, Rows, TypedRows},
-    values::note::Note,
-    values::run::{Answer, OpenKind, Question, Run},
+    values::{
+        note::Note,
+        run::{Answer, OpenKind, Question, Run},
+    },
 };
 
 pub const NOT_FALLIBLE: &str =

@@ -12,8 +12,8 @@ use crate::{
     reply::Outcome,
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows, TypedRows},
     time::Timestamp,
-    values::note::Note,
     values::{
+        note::Note,
         run::{OpenKind, Question, Run},
         step::truncated,
         warning::Warning,

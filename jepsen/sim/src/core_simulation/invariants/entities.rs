@@ -14,9 +14,9 @@ use holdfast_scheduler::{
     reply::{AdvanceOutcome, End, JournalRow, Outcome, Reply, Status},
     rows::{Key, Row},
     time::Timestamp,
-    values::note::Note,
     values::{
         dead_letter::DeadLetter,
+        note::Note,
         outgoing::FailureOrigin,
         request::RequestOutcome,
         run::{FinishedRun, Run},

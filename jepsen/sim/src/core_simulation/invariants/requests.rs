@@ -18,8 +18,7 @@ use holdfast_scheduler::{
     reply::{JournalRow, Outcome, Reply, Status},
     rows::{Key, Row},
     time::{Millis, Timestamp},
-    values::note::Note,
-    values::request::RequestOutcome,
+    values::{note::Note, request::RequestOutcome},
     views::{self, AnyRun},
 };
 
