@@ -37,6 +37,8 @@ import {
 
 const TICKS_MAX = 6;
 const TICK_WIDTH_PX = 80;
+/** The label of a tick further to the right would be cut off. */
+const LABELLED_TICK_MAX = 0.95;
 /** With more children than this, those that they have started in turn are only on their own pages. */
 const CHILDREN_WITH_TREE_MAX = 10;
 const LEVELS_MAX = 3;
@@ -124,7 +126,7 @@ function Chart({ lanes, markers, run, place }: Props) {
       <div ref={element} class="lanes" style={{ '--rows': Math.max(-1, ...rows) + 1 }}>
         {ticks.map(({ moment, elapsedMs }, index) => (
           <span key={elapsedMs} class="tick" style={{ left: percent(positionOf(axis, moment)) }}>
-            {tickTexts[index]}
+            {positionOf(axis, moment) <= LABELLED_TICK_MAX && tickTexts[index]}
           </span>
         ))}
         {axis
