@@ -14,10 +14,17 @@ on:
       minutes:
         type: number
         required: true
+      runner:
+        type: string
+        default: ubuntu-24.04
+      packages-after:
+        description: The job whose packages the command finds in target/earlier. Its own packages are then kept, too.
+        type: string
+        default: ""
 
 jobs:
   run:
-    runs-on: ubuntu-24.04
+    runs-on: ${{ inputs.runner }}
     timeout-minutes: ${{ inputs.minutes }}
     container:
       image: debian:12
@@ -46,8 +53,19 @@ jobs:
             /cache/holdfast/rocksdb
           key: ${{ inputs.name }}-${{ hashFiles('Cargo.lock', 'tests/released/list') }}
           restore-keys: ${{ inputs.name }}-
+      - if: inputs.packages-after != ''
+        uses: actions/download-artifact@v5
+        with:
+          name: packages-${{ inputs.packages-after }}
+          path: target/earlier
       # rustup refuses a home folder that is not that of the user.
       - run: HOME=/root ${{ inputs.command }}
+      - if: inputs.packages-after != ''
+        uses: actions/upload-artifact@v4
+        with:
+          name: packages-${{ inputs.name }}
+          path: target/package/holdfast*.*
+          if-no-files-found: error
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
