@@ -76,6 +76,7 @@ async fn run_worker_process(
         capacity,
         protocol: Protocol::FIRST,
         entities: Vec::new(),
+        build: None,
     });
     let attached = partition.replica.propose(Proposal::from(attach)).await;
     let Ok((Reply::Attached { session, .. }, _)) = attached else {
