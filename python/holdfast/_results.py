@@ -478,7 +478,7 @@ class FailedAttempt(Resource):
         text: The message without its details, if it has any.
         details: The details of a `Fail`, as JSON.
         traceback: Where the attempt has failed. Only the newest 100 attempts have one.
-        build: Build of that worker.
+        build: The build of its worker, if that has one.
         logs_link: The setting `logs.link` with the values of this attempt. None without that setting.
     """
 

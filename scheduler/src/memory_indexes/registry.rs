@@ -1,4 +1,4 @@
-//! `Registry`: the workers and their builds, the paused workflows and the names of the schedules, which no command has to scan for.
+//! `Registry`: workers, builds, paused workflows and the names of schedules, which no command has to scan for.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,5 +1,4 @@
-//! Reads the result types of both guests: their fields from the resources of the HTTP API, and their words from
-//! `results.toml`.
+//! Reads the result types of both guests: their fields from the HTTP API, and their words from `results.toml`.
 
 pub(super) mod python;
 pub(super) mod typescript;

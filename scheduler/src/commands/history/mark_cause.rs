@@ -1,4 +1,4 @@
-//! `MarkCause`: dismisses a cause of errors, marks it as expected, or removes its mark. No run changes.
+//! `MarkCause`: dismisses a cause of errors, marks it as expected, or removes its mark, and changes no run.
 
 use crate::{
     apply_context::ApplyContext,

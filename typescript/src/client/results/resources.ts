@@ -515,7 +515,7 @@ export interface FailedAttempt {
   details?: unknown;
   /** Where the attempt has failed. Only the newest 100 attempts have one. */
   traceback: string | null;
-  /** Build of that worker. */
+  /** The build of its worker, if that has one. */
   build: string | null;
   /** The setting `logs.link` with the values of this attempt. `null` without that setting. */
   logsLink: string | null;

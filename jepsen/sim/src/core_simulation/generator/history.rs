@@ -1,4 +1,4 @@
-//! Generates the commands that record durations and mark causes. They change no run.
+//! Generates the commands that record durations and mark causes.
 
 use holdfast_scheduler::{
     entry::{ClientCommand, Command, LeaderCommand, MarkCause, RecordDurations},
