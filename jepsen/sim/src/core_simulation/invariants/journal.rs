@@ -236,6 +236,7 @@ impl InvariantChecker {
         let is_replaced = entry.new_generations().any(|(run, _)| run == id);
         require!(
             is_replaced
+                || entry.has_scheduled(id)
                 || entry.deletes_run_id(write)
                 || entry.reopened_children().any(|child| child.id == *id),
             "S2",

@@ -43,6 +43,13 @@ impl Observation<'_> {
         created.nth((0..command).filter(creates_one).count())
     }
 
+    /// Whether a command of this entry has created a generation of this run, which has an ID of a schedule.
+    pub(super) fn has_scheduled(&self, id: &RunId) -> bool {
+        let commands = 0..self.commands().len();
+        let mut created = commands.filter_map(|command| self.scheduled_run_created_by(command));
+        created.any(|run| run.id == *id)
+    }
+
     /// The run that a client wants to start with this command.
     fn run_to_start(&self, command: usize) -> Option<&RunId> {
         match self.commands()[command].of_client()? {
