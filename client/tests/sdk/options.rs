@@ -195,6 +195,7 @@ async fn count(counter: &mut u32, _: Cx, (): ()) -> Result<(), Fail> {
 async fn check_workers(checked: &mut Checked) {
     table! { checked, Worker, hello(|w| with!(w)).await;
         name("x") => r#"name: "x""#,
+        build("x") => r#"build: "x""#,
         capacity(7) => "capacity: 7",
         slots(7) => "slots: 7",
         limit("x", LimitSpec::rate(1, TIME)) => "rate_per_ms: 7000",
@@ -276,6 +277,7 @@ async fn check_lists(checked: &mut Checked, node: &Node) {
         code("x") => r#"code: Some("x")"#,
         cause("x") => r#"cause: Some("x")"#,
         text("x") => r#"text: Some("x")"#,
+        search("x") => r#"search: Some("x")"#,
         started_after(UNIX_EPOCH + TIME) => "started_after_unix_ms: Some(7000)",
         started_before(UNIX_EPOCH + TIME) => "started_before_unix_ms: Some(7000)",
         ended_after(UNIX_EPOCH + TIME) => "ended_after_unix_ms: Some(7000)",

@@ -15,8 +15,7 @@ mod sink;
 use std::path::Path;
 
 /// The folders with the tests that the pages name.
-const CRATES: [&str; 10] = [
-    "common",
+const CRATES: [&str; 9] = [
     "scheduler",
     "proto",
     "codec",

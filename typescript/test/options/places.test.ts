@@ -251,6 +251,7 @@ const WORKER: Rows<TestWorkerOptions> = {
   workflows: [[hf.workflow("x", tryOut)], "name:x"],
   steps: [[hf.step("x", () => {})], "steps:{x"],
   name: ["x", "name:x"],
+  build: ["x", "build:x"],
   capacity: [7, "capacity:7"],
   slots: [7, "slots:7"],
   grace: [7000, "grace_ms:7000"],

@@ -71,8 +71,9 @@ async fn retries_go_to_the_good_worker_and_the_broken_one_is_named() {
         .await;
         let list = test.call("worker list").stdout;
         let row = |name| list.lines().find(|row| row.starts_with(name)).unwrap();
+        let failures = |name| row(name).split_whitespace().nth_back(1);
         assert!(
-            row("broken").contains("failing") && row("good").ends_with(" 0"),
+            row("broken").contains("failing") && failures("good") == Some("0"),
             "{list}"
         );
         let has_warning = async |test: &TestCluster| {

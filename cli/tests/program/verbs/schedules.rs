@@ -50,7 +50,7 @@ async fn a_schedule_is_shown_with_its_next_times_and_paused() {
     let list = test.call("schedule list");
     let rows = table(&list);
     assert_eq!(rows[0][0], "SCHEDULE");
-    assert_eq!(rows[1].last(), Some(&"paused"));
+    assert!(rows[1].ends_with(&["paused", "-"]), "{rows:?}");
     assert_eq!(test.call("schedule list -o id").stdout, "leap\n");
     test.call("schedule resume leap")
         .exits_with(0, &["Resumed schedule leap"]);
@@ -107,7 +107,7 @@ async fn runs_of_a_schedule_are_started_by_hand() {
         test.wait_status(run, Status::Completed).await;
     }
     test.call("schedule show leap")
-        .exits_with(0, &["run  leap/2020-02-29T09:00:00+01:00  started"]);
+        .exits_with(0, &["run  leap/2020-02-29T09:00:00+01:00  completed"]);
     test.call(backfill)
         .exits_with(0, &["Not started again: 2 existing runs"]);
 }
