@@ -8,6 +8,7 @@ use holdfast_scheduler::ids::Fence;
 use crate::{
     codes,
     harness::{Cluster, advance, approve, complete, intent, wait_for_approval},
+    long_leases,
 };
 
 /// A question to people, which the token answers.
@@ -48,7 +49,7 @@ fn verdict(approved: bool) -> Answer {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_question_of_any_partition_is_listed_and_answered_once_through_any_node() {
-    let cluster = Cluster::formed(3).await;
+    let cluster = Cluster::formed_with(3, long_leases).await;
     let mut workers = Vec::new();
     for partition in 1..=3 {
         workers.push(cluster.worker(partition).await);

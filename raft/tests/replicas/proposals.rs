@@ -46,6 +46,7 @@ async fn a_transfer_to_a_node_that_dies_takes_no_longer_than_one_failover() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn commands_that_are_proposed_together_share_an_entry() {
     let cluster = Cluster::form(1).await;
+    cluster.propose(1, &add(new_id())).await; // a leader that was just elected may still refuse
     let leader = cluster.node(cluster.leader(1).await).replica(1);
     let (answers, mut answered) = tokio::sync::mpsc::unbounded_channel();
     leader.propose_together(|| {
