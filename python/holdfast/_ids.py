@@ -29,7 +29,7 @@ def random_request_id(request: str) -> str:
     attempt = current_attempt.get()
     if attempt and not attempt._has_ended:
         warn_once(
-            f"step {attempt.step} sends request {request} without an ID at {source_line_of()}, so a retry of the step sends "
-            "it again; use cx.request in the workflow, or an ID made from attempt.idempotency_key"
+            f"step {attempt.step} sends request {request} without an ID at {source_line_of()}, so a retry of the step "
+            "sends it again; use cx.request in the workflow, or an ID made from attempt.idempotency_key"
         )
     return str(uuid4())

@@ -25,9 +25,9 @@ def warn_of_skipped_once(attempt: Attempt, undo: Callable[..., Any]) -> None:
     with suppress(Stopped):
         if attempt._output_of_step() is None:
             warn_once(
-                f"undo {attempt.step} at {source_line_of_code(undo)} has got no output, and has returned without calling "
-                "`once`; its step may have committed all the same, so read the output inside of `once`, which finds "
-                "it in the row"
+                f"undo {attempt.step} at {source_line_of_code(undo)} has got no output, and has returned without "
+                "calling `once`; its step may have committed all the same, so read the output inside of `once`, which "
+                "finds it in the row"
             )
 
 

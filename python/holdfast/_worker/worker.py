@@ -272,8 +272,8 @@ def serve(
     """
     if first := _serving.get(os.getpid()):
         raise RuntimeError(
-            f"serve at {source_line_of()} is called while the one at {first} runs, maybe because its module is imported or "
-            'reloaded; call it only under `if __name__ == "__main__":`'
+            f"serve at {source_line_of()} is called while the one at {first} runs, maybe because its module is "
+            'imported or reloaded; call it only under `if __name__ == "__main__":`'
         )
     _show_log_by_default()
     if _is_imported_by_multiprocessing():

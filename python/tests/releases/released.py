@@ -50,7 +50,7 @@ def built(release: str, program: str) -> str:
 
 
 def stage_of(release: str, packages: Literal["today", "own"]) -> Path:
-    """The folder in which `tests/released/stage` has put the programs of a release, with today's packages or its own."""
+    """Where `tests/released/stage` has put the programs of a release, with today's packages or its own."""
     return Path(os.environ["STAGES"], release, packages)
 
 
