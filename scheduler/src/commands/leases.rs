@@ -5,8 +5,8 @@
 //! No step and no run has two leases, and no outcome of an old attempt replaces that of a newer one:
 //!
 //! 1. A lease is a field of its run, which only `apply` changes. It grants one only where there is none.
-//! 2. A fence is the incarnation of the partition and the place of the grant in the log. So fences grow, whoever leads, and
-//!    also after a recovery that has lost entries.
+//! 2. A fence has the number of times that the partition has lost entries, and then the log index of the grant. So fences
+//!    grow under every leader, and also after a recovery.
 //! 3. Every command of a worker names its fence. It counts only under that lease, or as the late report of a lost attempt that
 //!    no other has followed.
 //!

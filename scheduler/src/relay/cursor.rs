@@ -39,7 +39,7 @@ impl Page {
         let clock_of_log = rows.partition()?.unwrap_or_default().clock;
         let (mut due, mut next_due) = (Vec::new(), None);
         views::scan_outgoing(rows, first, |key, request| {
-            // Rows after the clock of the log are read again, so they must not fill the page for ever.
+            // Rows after the clock of the log are read again, so they must not fill every page.
             let is_full = due.len() >= size && key.due <= clock_of_log;
             if is_full || key.due > now.max(clock_of_log) {
                 next_due = Some(key.due);

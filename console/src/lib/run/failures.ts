@@ -1,4 +1,4 @@
-/** What has failed for good in a run with so many items, steps or children that nobody would find it. */
+/** The final failures of a run with so many items, steps or children that they are hard to find. */
 import { failureText } from '../format/text';
 import { type FailedItem, LANES_MAX, type Lane } from '../timeline/timeline';
 import type { FailedAttempt } from './attempt-rows';
