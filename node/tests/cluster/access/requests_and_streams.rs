@@ -1,5 +1,7 @@
 //! Tests of who may send requests and read streams, and of the tokens with which web pages read them.
 
+use std::time::Instant;
+
 use holdfast_proto::{
     api_key::ApiKey,
     v1::{self, streams_client::StreamsClient},
@@ -12,7 +14,7 @@ use super::{
 };
 use crate::{
     harness::{
-        Cluster,
+        Cluster, PATIENCE,
         cart::{Carts, new_cart},
         function::hello_for,
     },
@@ -306,14 +308,15 @@ async fn a_token_ends_at_its_time_and_with_its_key(
             revoke(cluster, admin, "shop").await;
         }
         assert_ends(events).await;
+        // A follower only estimates the clock of the cluster, so the token can be valid a moment longer, or again.
+        let began = Instant::now();
         let refused = loop {
-            let again = from_page(cluster, Method::HEAD, &format!("{STREAM}?token={token}")).await;
-            // The clock of the cluster may be a moment behind the timer of the node.
-            if again.status() != 200 {
-                break from_page(cluster, Method::GET, &path).await;
+            let again = from_page(cluster, Method::GET, &path).await;
+            if again.status() == 401 && !again.headers().contains_key(ALLOWS_ORIGIN) {
+                break again;
             }
+            assert!(began.elapsed() < PATIENCE, "{again:?}");
         };
-        assert!(!refused.headers().contains_key(ALLOWS_ORIGIN));
         let refused = json_of(refused).await;
         assert_eq!(refused["code"], code);
         assert!(!refused.to_string().contains("shop"), "{refused}");
