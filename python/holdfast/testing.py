@@ -71,7 +71,10 @@ class Cluster(Client):
             warn_once("the option %s has no effect in a test cluster", name)
         note_connections_of_test()
         registry = Registry(code, queue, options, has_codec=self._host.has_codec)
-        self._test({"spawn": self._guest.add(registry)})
+        spec = self._guest.add(registry)
+        if "build" in options:
+            spec["build"] = options["build"]
+        self._test({"spawn": spec})
 
     def deploy(self, name: str, version: int) -> None:
         """Makes a version the current one, as `holdfast deploy set` does.

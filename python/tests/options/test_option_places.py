@@ -43,8 +43,8 @@ async def wait(cx: hf.Cx, _input: Any = None) -> None:
 
 IDLE = hf.Workflow[Any, None]("idle", wait)
 
-STRINGS = "after api_key ask by ca_certificate cause client_certificate code cron id key_name name parent queue reason "
-STRINGS += "request serial_key signal_id starting step tenant text traceparent workflow zone"
+STRINGS = "after api_key ask build by ca_certificate cause client_certificate code cron id key_name name parent queue "
+STRINGS += "reason request serial_key signal_id starting step tenant text traceparent workflow zone"
 NUMBERS = "burst capacity concurrency factor generation input max_attempts max_in_flight max_items priority rate "
 NUMBERS += "slots version"
 DURATIONS = "cap catch_up delay every give_up_after grace heartbeat idle_timeout jitter max_wait per quiet "
@@ -99,7 +99,8 @@ def options_of(function: Any) -> set[str]:
     for parameter in inspect.signature(function).parameters.values():
         if parameter.kind is parameter.KEYWORD_ONLY:
             names.add(parameter.name)
-        elif unpacked := re.search(r"Unpack\[.*?(\w+)\]", str(parameter.annotation)):
+        # Python 3.11 prints an evaluated `Unpack[X]` as `*X`.
+        elif unpacked := re.search(r"(?:Unpack\[|\*).*?(\w+)\]?$", str(parameter.annotation)):
             names |= (vars(hf) | vars(_options) | vars(entities))[unpacked[1]].__annotations__.keys()
     return names
 

@@ -68,7 +68,9 @@ export class TestCluster extends Client {
   async serve({ queue = "test", steps, ...settings }: TestWorkerOptions): Promise<void> {
     if (settings.frozenAfter !== undefined) report("warn", "the option frozenAfter has no effect in a test cluster");
     const registry = new Registry(queue, { ...settings, steps: this.#replacements.withStandIns(steps) });
-    await this.control({ spawn: this.#guest.add(registry) });
+    const spec = this.#guest.add(registry);
+    if (registry.build !== undefined) spec.build = registry.build;
+    await this.control({ spawn: spec });
   }
 
   /**
