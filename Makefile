@@ -385,7 +385,7 @@ sim: ## simulates the core (SEEDS=0..100000) and whole clusters (CLUSTERS=0..200
 	@[ "$$(uname)" != Linux ] || scripts/setup faketime
 	$(ready)
 	$(simulated)
-	cargo test $(simulator_options) --test core_simulation --test cluster_simulation
+	env -u SEEDS cargo test $(simulator_options) --test core_simulation --test cluster_simulation
 	$(simulator)
 	$(simulate) core --seeds $(or $(SEEDS),0..100000)
 	$(simulate_clusters) --seeds $(or $(CLUSTERS),0..200)

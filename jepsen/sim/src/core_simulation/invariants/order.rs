@@ -1,7 +1,7 @@
 //! The invariant of queues at limits: the highest priority comes first, tenants take turns, and each keeps its order.
 
 use holdfast_scheduler::{
-    rows::Key,
+    rows::{Key, TypedRows},
     values::{limit_waiter::WorkerPool, run::Run, step::Step},
 };
 
@@ -42,7 +42,7 @@ impl InvariantChecker {
                 // Steps that wait for room in other pools may be passed.
                 let pool = has_calls.then(|| run.worker_pool(step));
                 let queued = earlier.filter(|step| step.arrival().is_some());
-                self.check_admission_order(run, queued.unwrap_or(step), pool.as_ref())?;
+                self.check_admission_order(entry, run, queued.unwrap_or(step), pool.as_ref())?;
             }
         }
         // An entry may write a run several times. Only the last write says whether the run is still open.
@@ -59,12 +59,16 @@ impl InvariantChecker {
     /// to wait for something else.
     fn check_admission_order(
         &self,
+        entry: &Observation<'_>,
         run: &Run,
         step: &Step,
         pool: Option<&WorkerPool>,
     ) -> Result<(), Violation> {
         let needs = run.worker_needs(step);
         for other in self.open_runs.values() {
+            if may_be_paused(entry, other) {
+                continue; // its steps leave their places to other workflows
+            }
             let is_interrupted = other.is_drive_interrupted();
             for (_, waiting, _) in other.steps_at_limits() {
                 if is_interrupted && waiting.is_local() {
@@ -90,6 +94,14 @@ impl InvariantChecker {
         }
         Ok(())
     }
+}
+
+/// Whether the workflow of a run is paused after the entry, or may have been during it.
+fn may_be_paused(entry: &Observation<'_>, run: &Run) -> bool {
+    let key = Key::Workflow(run.workflow.clone());
+    let workflow = entry.rows.workflow(&run.workflow).ok().flatten();
+    workflow.is_some_and(|workflow| workflow.paused_since.is_some())
+        || entry.writes.iter().any(|write| write.key == key)
 }
 
 fn has_call(run: &Run) -> bool {
