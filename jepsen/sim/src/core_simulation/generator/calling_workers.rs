@@ -63,7 +63,9 @@ impl Generator {
 
     fn keep_session(&mut self, worker: &mut CallingWorker) -> Result<(), Violation> {
         let session = self.group().rows().session(worker.session);
-        if matches!(session, Ok(Some(session)) if !session.leaving) {
+        // A random entry may have attached it again with workflows, which a worker that makes calls never has.
+        if matches!(session, Ok(Some(session)) if !session.leaving && session.workflows.is_empty())
+        {
             return Ok(());
         }
         worker.claims.forget(worker.session);

@@ -96,7 +96,12 @@ impl Call {
                     ..
                 })
             );
-        let may_change = earlier.step.key_name.is_some() || may_be_withdrawn;
+        // The undo has retired the key. The caught failure is left with the next one, which no attempt has had.
+        let takes_undone_failure = earlier.step.undo.is_some()
+            && matches!(self.outcome, Some(Outcome::Failed { .. }))
+            && self.outcome == earlier.outcome;
+        let may_change =
+            earlier.step.key_name.is_some() || may_be_withdrawn || takes_undone_failure;
         self.shares_key_with(earlier) || (may_change && has_same_name)
     }
 }
