@@ -207,6 +207,31 @@ async fn a_call_that_a_person_calls_new_gets_a_new_key_and_the_old_effect_is_rep
 }
 
 #[tokio::test]
+async fn a_key_name_keeps_its_key_although_further_tries_have_repeated_its_call_without_it() {
+    let shop = Shop::with_dead_letter(async |cx| {
+        // The tries are ten seconds apart, and stand for three deploys.
+        let seconds = cx.now().duration_since(std::time::UNIX_EPOCH).unwrap();
+        match seconds.as_secs() % 100 {
+            0 => drop(cx.step(WIRE, 1).key_name("bill").await?),
+            10 => drop(cx.step(WIRE, 1).await?),
+            _ => {
+                cx.step(WIRE, 1).await?;
+                cx.sleep(Duration::from_secs(1)).await?;
+                cx.step(WIRE, 1).key_name("bill").await?;
+                return Ok(());
+            }
+        }
+        Err(Fail::new("BROKEN", "until the next deploy"))
+    })
+    .await;
+    shop.fix_and_retry().await;
+    shop.fix_and_retry().await;
+    let calls = shop.calls();
+    assert_eq!(calls, vec![calls[0].clone(); 4]);
+    assert!(shop.ada().dead_letters().await.unwrap().is_empty());
+}
+
+#[tokio::test]
 async fn a_step_that_never_reads_its_key_does_not_pause_a_retry() {
     let shop = Shop::with_dead_letter(async |cx| {
         cx.step(BALANCE, cx.random()).await?;

@@ -305,6 +305,10 @@ fn inherit_key<R: Rows>(
     position: &Position<'_>,
     claimed: &mut Option<Leftover>,
 ) -> Result<(), Fault> {
+    // A call that repeats one with a key name is the effect of that name, also for undos and for further tries.
+    if let (None, Some(leftover)) = (&spec.key_name, &claimed) {
+        spec.key_name.clone_from(&leftover.call.key_name);
+    }
     let occurrence = Occurrence::Step(position.call);
     let own = position.free_key(context, run, spec, occurrence)?;
     // An undo under this key name has taken back the effect since.

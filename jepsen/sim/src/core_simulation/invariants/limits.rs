@@ -25,6 +25,8 @@ const ADMISSIONS_MAX: usize = 64;
 pub(super) struct ObservedLimit {
     /// What was set for this name. A limit without it has the setting of its family.
     spec: Option<LimitSpec>,
+    /// Whether it has numbers from workers instead, which the model does not follow.
+    is_declared: bool,
     held: u32,
     /// The attempts of terminated runs that their workers may still execute.
     stopping: BTreeMap<Fence, SessionId>,
@@ -54,7 +56,8 @@ impl InvariantChecker {
         let family = name.family();
         let own = self.limits.get(name);
         let of_family = family.and_then(|family| self.limits.get(&family));
-        let of_family = of_family.filter(|_| own.is_none_or(|own| own.spec.is_none()));
+        let has_own_numbers = own.is_some_and(|own| own.spec.is_some() || own.is_declared);
+        let of_family = of_family.filter(|_| !has_own_numbers);
         let mut settings = own.into_iter().chain(of_family);
         if settings.clone().any(|limit| limit.is_order_unknown) {
             return None;
@@ -65,10 +68,12 @@ impl InvariantChecker {
 
     pub(super) fn update_limit(&mut self, name: &LimitName, write: &Write) {
         let limit = self.limits.entry(name.clone()).or_default();
-        let until = match &write.after {
-            Some(Row::Limit(row)) => row.closed_until.unwrap_or_default(),
-            _ => Timestamp(0),
+        let row = match &write.after {
+            Some(Row::Limit(row)) => Some(row),
+            _ => None,
         };
+        limit.is_declared = row.is_some_and(|row| row.declared_by.is_some());
+        let until = row.and_then(|row| row.closed_until).unwrap_or_default();
         limit.closed_until = if limit.is_order_unknown {
             until // it may have been closed before it was set
         } else {

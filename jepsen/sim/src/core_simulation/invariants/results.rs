@@ -178,7 +178,10 @@ pub(super) fn check_accepted(
         .filter(|operation| !operation.is_ending());
     let stored = rows.iter().flat_map(|row| &row.operations);
     require!(
-        stored.map(as_requested).eq(requested.cloned()),
+        stored.clone().count() == requested.clone().count()
+            && stored
+                .zip(requested)
+                .all(|(stored, requested)| is_as_requested(stored, requested)),
         "S1",
         "the journal of {id} lacks operations of Advance {}",
         advance.number
@@ -202,12 +205,15 @@ pub(super) fn check_accepted(
     Ok(())
 }
 
-/// An operation of the journal without what it has inherited from an earlier try.
-fn as_requested(operation: &Operation) -> Operation {
-    let mut operation = operation.clone();
+/// Whether an operation of the journal differs only by what it has inherited from an earlier try.
+fn is_as_requested(stored: &Operation, requested: &Operation) -> bool {
+    let mut operation = stored.clone();
     match &mut operation.kind {
         OperationKind::Step(step) => {
             step.inherited_key = None;
+            if matches!(&requested.kind, OperationKind::Step(own) if own.key_name.is_none()) {
+                step.key_name = None;
+            }
             if let Some(request) = &mut step.request {
                 Arc::make_mut(request).this_try = RequestTry::default();
             }
@@ -215,7 +221,7 @@ fn as_requested(operation: &Operation) -> Operation {
         OperationKind::Map(map) => map.inherited_keys.clear(),
         _ => {}
     }
-    operation
+    operation == *requested
 }
 
 /// The outputs of items are stored later, together with others.
