@@ -295,6 +295,8 @@ impl InvariantChecker {
         if events.is_empty() {
             return Ok(());
         }
+        // A deletion in several commands begins with the IDs of the events.
+        events.retain(|id, _| !entry.deletes_by_hand(id));
         for write in entry.writes {
             let (Key::Input(id, _) | Key::Finished(id)) = &write.key else {
                 continue;
