@@ -473,42 +473,40 @@ fn explain_step<R: ReadRows + ?Sized>(
     step: &Step,
     now: Timestamp,
 ) -> Result<String, Fault> {
-    let (name, attempt) = (step.handler_name(), step.attempts.count);
+    let what = match step.phase {
+        Phase::Body => format!("step {}", step.step),
+        Phase::Probe => format!("probe {} of step {}", step.handler_name(), step.step),
+    };
+    let attempt = step.attempts.count;
     let error = &step.attempts.last_error;
     let waited = step.attempts.state.since();
     let waited = format_span(waited.map_or(Millis(0), |since| now.since(since)));
     Ok(match &step.attempts.state {
         AttemptState::Backoff { until, .. } if step.attempts.is_polling() => {
             let next = format_span(until.since(now));
-            format!("step {name} is polling: not yet at attempt {attempt}, the next one in {next}")
+            format!("{what} is polling: not yet at attempt {attempt}, the next one in {next}")
         }
         AttemptState::Backoff { until, .. } => {
             let retry = format_span(until.since(now));
             let failed = format!("attempt {attempt} failed {waited} ago, retrying in {retry}");
-            with_reason(format!("step {name}: {failed}"), error)
+            with_reason(format!("{what}: {failed}"), error)
         }
         AttemptState::WaitingForLimit { since, .. } => {
             let place_at = |limit: &LimitName| run.queue_place(step, limit);
             let wait = limits::explain_wait(rows, queues, &step.limits, place_at, *since, now)?;
-            format!("step {name} is {wait}")
+            format!("{what} is {wait}")
         }
         AttemptState::Scheduled { .. } => {
             let queue = step.queue.as_ref().unwrap_or(&run.queue);
             if let Some(awaited) = room::awaited(rows, &run.step_needs(step))? {
-                format!("step {name} is waiting for {awaited} on queue {queue} for {waited}")
+                format!("{what} is waiting for {awaited} on queue {queue} for {waited}")
             } else {
-                format!("no worker serves step {name} on queue {queue} (waiting for {waited})")
+                format!("no worker serves {what} on queue {queue} (waiting for {waited})")
             }
         }
         AttemptState::Leased(lease) => {
             let worker = describe_worker(rows, lease.session)?;
-            let function = if step.phase == Phase::Probe {
-                "probe"
-            } else {
-                "step"
-            };
-            let running =
-                format!("running {function} {name} on {worker} for {waited} (attempt {attempt})");
+            let running = format!("running {what} on {worker} for {waited} (attempt {attempt})");
             match overdue_for(step.times_out_at(), now) {
                 Some(late) => format!(
                     "{running}, overdue for {late}: it has not stopped at its timeout, and no retry begins beside it"
@@ -517,7 +515,7 @@ fn explain_step<R: ReadRows + ?Sized>(
             }
         }
         AttemptState::Sent(key) => sent::explain(rows, queues, run, *key, now)?,
-        AttemptState::Held => with_reason(format!("step {name} is stuck"), error),
+        AttemptState::Held => with_reason(format!("{what} is stuck"), error),
     })
 }
 

@@ -85,7 +85,7 @@ async fn order(cx: Cx, id: String) -> Result<Receipt, Fail> {
         .step(CHARGE, charge)
         .retry(Retry::exponential(Duration::from_millis(100)))
         .timeout(Duration::from_secs(30))
-        .reconcile(FIND_CHARGE) // If its worker is lost: look for the charge before charging again.
+        .reconcile(FIND_CHARGE) // Looks for the charge before charging again.
         .undo(REFUND) // Runs if the order fails or is cancelled.
         .limit("payments") // A 429 closes it for every run.
         .await?;

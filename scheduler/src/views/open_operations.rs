@@ -133,7 +133,8 @@ pub(crate) fn open_step(operation: OperationNo, step: &Step) -> OpenView {
         queue: step.queue.clone(),
         limits: step.limits.clone(),
         due: step.attempts.retry_at().or(step.times_out_at()),
-        ..with_attempts(operation, step.handler_name(), &step.attempts)
+        // Commands take this name, also while the probe has its turn.
+        ..with_attempts(operation, &step.step, &step.attempts)
     }
 }
 

@@ -495,6 +495,28 @@ fn next_handler(story: &Story, id: &RunId) -> Name {
 }
 
 #[test]
+fn a_step_keeps_its_name_while_its_probe_waits_and_is_retried_under_both() {
+    for selected in ["charge", "find"] {
+        let mut story = Story::new();
+        let worker = story.worker("a");
+        let id = fail_probed_step(&mut story, worker, None);
+        story.wait(100).fire_timers();
+        admit(&mut story);
+        story.grant(Work::Step(id.clone(), OperationNo(0)), worker);
+        let fence = story.granted_fence();
+        story.report(&id, 0, fence, crate::causes::retryable("no statement"));
+        let open = views::open_operations(&story.live_run(&id));
+        assert_eq!(open[0].name, "charge");
+        let reply = story.send(ClientCommand::RetryNow(RetryNow {
+            run: id,
+            step: Some(name(selected)),
+            request: RequestId::new("r").unwrap(),
+        }));
+        assert!(matches!(reply, Reply::Changed(_)), "{selected}: {reply:?}");
+    }
+}
+
+#[test]
 fn a_probe_runs_before_a_failed_step_is_retried_once_all_members_support_that() {
     for (level, next) in [
         (levels::RELEASE_0_5_0, "charge"),
@@ -550,5 +572,9 @@ fn a_throttled_probe_closes_the_limit_of_its_step() {
     let fence = story.granted_fence();
     story.report(&id, 0, fence, throttled());
     assert_eq!(admit(&mut story), 0);
-    assert!(story.explain(&id).contains("find is waiting for limit"));
+    assert!(
+        story
+            .explain(&id)
+            .contains("probe find of step charge is waiting for limit")
+    );
 }

@@ -556,7 +556,7 @@ fn a_probe_is_explained_as_such() {
     story.wait(1_000);
     assert_eq!(
         story.explain(&id),
-        "running probe find on worker b for 1 s (attempt 2)"
+        "running probe find of step charge on worker b for 1 s (attempt 2)"
     );
 }
 

@@ -14,6 +14,7 @@ use crate::{
     },
     entry::RetryNow,
     ids::{Name, OperationNo},
+    levels,
     reply::{Rejected, Reply},
     rows::{Fault, Rows},
     values::{
@@ -40,9 +41,14 @@ fn retry<R: Rows>(
     selected: Option<&Name>,
 ) -> Result<Reply, Fault> {
     let is_selected = |name: &Name| selected.is_none_or(|selected| selected == name);
+    // The error of a probe has its own name, by which a batch finds the run.
+    let knows_probes = context.level >= levels::PROBES_AFTER_FAILURES;
     let steps: Vec<OperationNo> = run
         .steps()
-        .filter(|(_, step)| is_selected(&step.step) && waits_for_retry(&step.attempts))
+        .filter(|(_, step)| {
+            is_selected(&step.step) || (knows_probes && is_selected(step.handler_name()))
+        })
+        .filter(|(_, step)| waits_for_retry(&step.attempts))
         .map(|(operation, _)| operation)
         .collect();
     let undos: Vec<OperationNo> = run
