@@ -222,5 +222,6 @@ test('an operator sees the versions, but nothing that changes them', async ({ pa
   await page.getByLabel('API key').fill(operator ?? '');
   await button(page, 'Sign in').click();
   await expect(page.getByRole('table', { name: 'Versions' })).toBeVisible();
-  await expect(page.getByRole('main').getByRole('button')).toHaveText(['Pause workflow']);
+  // The buttons that can stay pressed only choose which durations are shown.
+  await expect(page.getByRole('main').locator('button:not([aria-pressed])')).toHaveText(['Pause workflow']);
 });

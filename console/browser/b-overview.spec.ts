@@ -62,7 +62,7 @@ test('a system that is down is one row, which leads to its runs and turns green 
   shop.breakStep('charge-card', 'connection refused at attempt {attempt}');
   await startAll(ids);
   await expect(rows(page)).toHaveText([
-    /charge-card · +connection refused.*8 runs of checkout retrying · since \d\d:\d\d · next try (in|now)/,
+    /charge-card · +connection refused.*8 runs of checkout retrying · since build \w+ arrived at \d\d:\d\d · next try (in|now)/,
   ]);
   await expect(page.locator('.summary')).toHaveText('8 open runs. 8 are retrying.');
   await expectGoodLooks(page, 'overview-retrying');

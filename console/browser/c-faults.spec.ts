@@ -45,7 +45,7 @@ test('a failing step shows its error and can be retried', async ({ page }) => {
   process.kill(Number(shop), 'SIGKILL');
   await startOrder('no-shop');
   await page.goto(`${API}/runs/no-shop`);
-  await expect(page.locator('.summary')).toContainText(/charge-payment: attempt \d+ failed/);
+  await expect(page.locator('.summary')).toContainText(/step charge-payment: attempt \d+ failed/i);
   await page.getByRole('button', { name: 'Retry now' }).click();
   await expect(page.getByText('Retrying no-shop now.')).toBeVisible();
 });

@@ -65,7 +65,8 @@ test('a day in a shop', async ({ page }) => {
   await shop.startWorker('1', '2');
   await page.goto(`${shop.api}/workflows/checkout`);
   await page.getByRole('button', { name: 'Check 14 open runs against v2' }).click();
-  await expect(page.getByRole('button', { name: 'Move them' })).toBeVisible();
+  await page.getByRole('button', { name: 'Move them' }).scrollIntoViewIfNeeded();
+  await page.evaluate(() => scrollTo(0, document.body.scrollHeight));
   await takePicture(page, 'deploy');
 });
 

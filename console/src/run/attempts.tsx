@@ -119,7 +119,7 @@ function columnsFor(lane: Lane, linkOf: (row: AttemptRow) => string | undefined)
       name: 'Worker',
       cell: (row) => (
         <>
-          {row.worker ?? '–'} {row.build && <span class="faint name">build {row.build}</span>}{' '}
+          {row.worker ?? '–'} {row.build && <div class="faint name">build {row.build}</div>}
           <LogsLink to={linkOf(row)} />
         </>
       ),
