@@ -392,7 +392,10 @@ pub fn continue_step<R: Rows>(
     leftover: &Leftover,
 ) -> Option<Outcome> {
     let may_have_happened = leftover.state.may_have_happened();
-    if may_have_happened {
+    // As in the first try, an unanswered request gets no undo, because that could take back what has never happened.
+    let stays_unanswered =
+        spec.request.is_some() && matches!(leftover.outcome, Some(Outcome::Failed { .. }));
+    if may_have_happened && !stays_unanswered {
         remember_undo(run, operation, context.level);
         if let Some(undo) = run.undo_mut(operation) {
             undo.is_request = spec.request.is_some();
