@@ -201,6 +201,12 @@ test('a viewer sees the causes without what they quote, and no buttons', async (
   const [admin, viewer] = [`hf_${'5a'.repeat(32)}`, `hf_${'7b'.repeat(32)}`];
   shop.breakStep('charge-card', 'no answer for card "4242"');
   await shop.start('seen');
+  // The first key locks the worker out, so no attempt may be running then.
+  const isResting = async () => {
+    const [step] = (await shop.run('seen')).open;
+    return step?.state === 'backoff' && step.attempt >= 5;
+  };
+  await expect.poll(isResting, { ...PATIENCE, intervals: [100] }).toBe(true);
   await call(shop.api, '/keys', { name: 'ada', role: 'admin', key: admin });
   const headers = { authorization: `Bearer ${admin}` };
   await request.post(`${shop.api}/api/v1/keys`, {
