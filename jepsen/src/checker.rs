@@ -459,9 +459,9 @@ fn too_few_judged(recorded: &Records, invariants: &[InvariantResult]) -> Vec<Str
 pub fn missing_coverage(test: &TestRun<'_>) -> Vec<String> {
     let recorded = test.recorded;
     let mut reasons = Vec::new();
-    let ops = recorded.history.len();
-    let served = recorded.history.iter().filter(|op| liveness::is_served(op));
-    let served = served.count();
+    let load = || recorded.operations_of_load();
+    let ops = load().count();
+    let served = load().filter(|op| liveness::is_served(op)).count();
     if served * 2 < ops || ops == 0 {
         reasons.push(format!("only {served} of {ops} operations were answered"));
     }

@@ -25,6 +25,6 @@ pub use self::workload::{BANK, PROVE, WORKLOADS, Workload};
 
 pub(crate) use self::api_client::{CALL_TIMEOUT, serial_in_output, status_name};
 pub(crate) use self::audience::Audience;
-pub(crate) use self::generator::{FLOOD, first_serial, root_of};
+pub(crate) use self::generator::{FLOOD, first_serial, root_of, tenant_of};
 pub(crate) use self::node_client::with_timeout;
 pub(crate) use self::play::{ASIDE, MOVED, PATCHED, PLAY, TIMED, UNUSED};

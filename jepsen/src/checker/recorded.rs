@@ -10,6 +10,7 @@ use std::path::Path;
 use serde::de::DeserializeOwned;
 
 use crate::checker::status::GroupStatus;
+use crate::load::{FLOOD, tenant_of};
 use crate::records::{
     AppliedEntry, AttemptEvent, EFFECTS, EVENTS, Effect, EventCall, Fault, FinalRun, HEALTH,
     HISTORY, HealthSample, JOURNAL_PREFIX, NEMESIS, Op, PROOF, ProofPlan, READS, REQUESTS,
@@ -52,6 +53,13 @@ pub struct Records {
 }
 
 impl Records {
+    /// The history without the calls of floods. These are meant to be more than the nodes can serve, and are repeated until
+    /// they succeed.
+    pub fn operations_of_load(&self) -> impl Iterator<Item = &Op> {
+        let is_of_flood = |op: &Op| op.call.run().and_then(tenant_of) == Some(FLOOD);
+        self.history.iter().filter(move |op| !is_of_flood(op))
+    }
+
     /// Reads a folder. Problems are listed in `unreadable`.
     pub fn read(folder: &Path) -> Self {
         let mut records = Self::default();

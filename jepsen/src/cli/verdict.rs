@@ -3,7 +3,8 @@
 use std::io;
 
 use holdfast_jepsen::checker::recorded::Records;
-use holdfast_jepsen::checker::{Report, Totals};
+use holdfast_jepsen::checker::Report;
+use holdfast_jepsen::records::Outcome;
 use holdfast_jepsen::report;
 use holdfast_jepsen::run::FinishedTestRun;
 use serde::{Deserialize, Serialize};
@@ -71,8 +72,8 @@ pub fn print_verdict(
         verdict.code = VIOLATED;
         verdict.add("VIOLATED", violation);
     }
-    let totals = report.as_ref().map(|report| &report.totals);
-    let too_few = totals.ok().and_then(too_few_succeeded);
+    let outcomes: Vec<Outcome> = recorded.operations_of_load().map(|op| op.outcome).collect();
+    let too_few = too_few_succeeded(&outcomes);
     for reason in finished.harness_errors.iter().chain(&too_few) {
         print_line(&format!("UNKNOWN {reason}"));
         // A violation stays one, whatever else could not be observed.
@@ -86,9 +87,10 @@ pub fn print_verdict(
 }
 
 /// The checkers accept a refusal as an answer. The load of a test run also has to succeed in half of its operations.
-fn too_few_succeeded(totals: &Totals) -> Option<String> {
-    let Totals { ok, ops, .. } = totals;
-    (ok * 2 < *ops).then(|| format!("only {ok} of {ops} operations succeeded"))
+fn too_few_succeeded(outcomes: &[Outcome]) -> Option<String> {
+    let succeeded = outcomes.iter().filter(|outcome| **outcome == Outcome::Ok);
+    let (ok, ops) = (succeeded.count(), outcomes.len());
+    (ok * 2 < ops).then(|| format!("only {ok} of {ops} operations succeeded"))
 }
 
 /// A line for each violated invariant, and for each reason why others are unknown.
@@ -133,13 +135,9 @@ mod tests {
 
     #[test]
     fn half_of_the_operations_have_to_succeed() {
-        let totals = |ok| Totals {
-            ops: 100,
-            ok,
-            ..Totals::default()
-        };
-        assert_eq!(too_few_succeeded(&totals(50)), None);
-        assert!(too_few_succeeded(&totals(49)).is_some());
+        let (ok, fail, info) = (Outcome::Ok, Outcome::Fail, Outcome::Info);
+        assert_eq!(too_few_succeeded(&[ok, ok, fail, info]), None);
+        assert!(too_few_succeeded(&[ok, fail, info]).is_some());
     }
 
     #[test]

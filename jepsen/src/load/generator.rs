@@ -45,7 +45,7 @@ pub(super) fn order_of(run: &str) -> Option<(Option<String>, i32)> {
 }
 
 /// The tenant of a run follows from its id as well.
-pub(super) fn tenant_of(run: &str) -> Option<&'static str> {
+pub(crate) fn tenant_of(run: &str) -> Option<&'static str> {
     let mut parts = run.split('-');
     let workload = parts.next()?;
     if !WORKLOADS_WITH_TENANTS.contains(&workload) {

@@ -198,6 +198,23 @@ fn a_cluster_that_returns_only_errors_makes_the_verdict_unknown() {
 }
 
 #[test]
+fn the_refused_calls_of_a_flood_do_not_make_the_verdict_unknown() {
+    let unserved_share = |run: &str| {
+        let mut recorded = correct_test_run(5, "idempotent");
+        let count = recorded.history.len() as u64;
+        let refused = (count..3 * count).map(|id| Op {
+            call: Call::Result { run: run.into() },
+            ..failed_read(id)
+        });
+        recorded.history.extend(refused);
+        let mut reasons = check(&recorded).reasons.into_iter();
+        reasons.find(|reason| reason.ends_with("operations were answered"))
+    };
+    assert_eq!(unserved_share("flood-7"), None);
+    assert!(unserved_share("mix-7-1").is_some());
+}
+
+#[test]
 fn a_node_that_hardly_answers_after_the_faults_makes_the_verdict_unknown() {
     let mut recorded = correct_test_run(5, "idempotent");
     let healed = recorded.setup.phases[2];
