@@ -29,7 +29,7 @@ unsafe extern "C" fn extend(before: u32, bytes: *const u8, length: usize) -> u32
 mod tests {
     use std::ptr;
 
-    use rand::{Rng, SeedableRng, rngs::StdRng};
+    use rand::{RngExt, SeedableRng, rngs::StdRng};
 
     use super::extend;
 

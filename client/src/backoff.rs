@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use rand::Rng;
+use rand::RngExt;
 use tokio::time::{Instant, sleep};
 
 /// If the process of a leader dies, a new one is elected within tens of milliseconds.

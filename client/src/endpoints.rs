@@ -40,7 +40,7 @@ fn choose(
     variable: Option<&str>,
     profile: impl FnOnce() -> Result<Profile, ClientError>,
 ) -> Result<Configured, ClientError> {
-    let from_variable = variable.map(split).unwrap_or_default();
+    let from_variable = variable.map_or_default(split);
     if !from_variable.is_empty() {
         return Ok(Configured {
             endpoints: from_variable,

@@ -91,7 +91,7 @@ impl Folder {
         let path = absolute.map_err(|cause| refused(format!("{}: {cause}", path.display())))?;
         Ok(Some(Arc::new(Self {
             typed,
-            store: own.map(OnceLock::from).unwrap_or_default(),
+            store: own.map_or_default(OnceLock::from),
             path,
             start: Mutex::default(),
             is_on_demand: AtomicBool::new(true),

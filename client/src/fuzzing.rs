@@ -230,7 +230,7 @@ fn encode(messages: Vec<ToWorker>) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
-    use rand::{Rng, SeedableRng, rngs::StdRng};
+    use rand::{RngExt, SeedableRng, rngs::StdRng};
 
     use super::*;
 

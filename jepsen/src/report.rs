@@ -53,7 +53,7 @@ fn failover_csv(report: &Report) -> String {
             failover.t.to_string(),
             failover.fault.clone(),
             failover.target.clone(),
-            failover.first_step_us.map(ms).unwrap_or_default(),
+            failover.first_step_us.map_or_default(ms),
             failover.group.to_string(),
             failover.next.clone(),
             ms(failover.leader_us),

@@ -6,7 +6,7 @@ use std::{ffi::OsString, path::PathBuf, process::Command, time::Duration};
 
 use holdfast_proto::{address, forms, names, path, v1::RunStatus};
 use jiff::tz::TimeZone;
-use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
+use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 use unicode_normalization::UnicodeNormalization;
 
 const PAGE: &str = include_str!("../../docs/reference/formats.md");

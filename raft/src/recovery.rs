@@ -249,7 +249,7 @@ impl StoppedNode {
             cause: format!("node {} is not a member of its cluster", this.0),
         })?;
         let before = self.cluster.recovery.take();
-        let mut lost = before.map(|recovery| recovery.lost).unwrap_or_default();
+        let mut lost = before.map_or_default(|recovery| recovery.lost);
         let members = groups.iter().flat_map(|group| group.members.clone());
         lost.extend(members.filter(|(id, _)| *id != this));
         let cluster = Reservation {

@@ -426,8 +426,8 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
             warnings: run.warnings,
             parent_span: run.parent_span,
             parent_run: run.parent_run,
-            restart: Some(restart)
-                .filter(|_| (is_whole || keeps_fold) && self.level >= levels::RESTARTS),
+            restart: ((is_whole || keeps_fold) && self.level >= levels::RESTARTS)
+                .then_some(restart),
             order: run.order,
             merged_starts: run.merged_starts,
             kept_for_parent,

@@ -300,8 +300,8 @@ impl MemoryIndexes {
     }
 
     fn update_ready(&mut self, old: Option<&Run>, new: Option<&Run>, effects: &mut Vec<Effect>) {
-        let before = old.map(Run::work_to_grant).unwrap_or_default();
-        let after = new.map(Run::work_to_grant).unwrap_or_default();
+        let before = old.map_or_default(Run::work_to_grant);
+        let after = new.map_or_default(Run::work_to_grant);
         for (work, _) in &before {
             if find_ready(&after, work).is_none() {
                 self.ready.remove(work);
@@ -335,7 +335,7 @@ impl MemoryIndexes {
                 self.leave_limit_queue(limit, place);
             }
         }
-        for (limit, place, waiter) in new.map(Run::limit_waiters).unwrap_or_default() {
+        for (limit, place, waiter) in new.map_or_default(Run::limit_waiters) {
             self.limit_queues
                 .entry(limit)
                 .or_default()
@@ -428,12 +428,8 @@ impl MemoryIndexes {
     }
 
     fn update_suspects(&mut self, old: Option<&Run>, new: Option<&Run>) {
-        let before = old
-            .map(|run| run.worker_failures.suspects.as_slice())
-            .unwrap_or_default();
-        let after = new
-            .map(|run| run.worker_failures.suspects.as_slice())
-            .unwrap_or_default();
+        let before = old.map_or_default(|run| run.worker_failures.suspects.as_slice());
+        let after = new.map_or_default(|run| run.worker_failures.suspects.as_slice());
         if before == after {
             return;
         }

@@ -2,6 +2,7 @@
 
 #![allow(
     dead_code,
+    unfulfilled_lint_expectations,
     clippy::all,
     clippy::pedantic,
     reason = "programs of releases never change, and those without `main` are only compiled"
@@ -11,7 +12,6 @@ use std::process::ExitCode;
 
 include!(concat!(env!("OUT_DIR"), "/programs.rs"));
 
-#[expect(clippy::print_stderr, reason = "it explains its usage")]
 fn main() -> ExitCode {
     let chosen = std::env::var("RELEASED_PROGRAM").unwrap_or_default();
     if let Some((_, run)) = PROGRAMS.iter().find(|(name, _)| *name == chosen) {

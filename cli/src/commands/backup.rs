@@ -117,7 +117,7 @@ impl Backup {
         match self {
             Self::Create { to, node } => {
                 let client = super::client(globals).await?;
-                let to = to.map(|to| to.to_string()).unwrap_or_default();
+                let to = to.map_or_default(|to| to.to_string());
                 let made = create(&client, to, node).await?;
                 print_made(&made, globals.output);
             }

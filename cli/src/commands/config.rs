@@ -121,7 +121,7 @@ fn set(profile: Option<&str>, setting: &str, new: &str) -> Result<(), Failure> {
     let mut file = ProfileFile::read()?;
     let name = profile.unwrap_or_else(|| file.active()).to_owned();
     let table = file.table(&name)?;
-    let old = table.get(setting).map(as_typed).unwrap_or_default();
+    let old = table.get(setting).map_or_default(as_typed);
     match table.get_mut(setting).and_then(Item::as_value_mut) {
         _ if new.is_empty() => drop(table.remove(setting)),
         Some(value) => {

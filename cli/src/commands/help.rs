@@ -200,7 +200,7 @@ pub fn overview_of<S: Subcommand>(rare: &[&str]) -> String {
     let mut text = "{about}\n{usage-heading} {usage}\n".to_owned();
     for command in described {
         let (name, about) = (command.get_name(), command.get_about());
-        let about = about.map(ToString::to_string).unwrap_or_default();
+        let about = about.map_or_default(ToString::to_string);
         write!(text, "\n  {style}{name:<width$}{style:#} {about}")
             .expect("a String takes all text");
     }

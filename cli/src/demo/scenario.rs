@@ -8,7 +8,7 @@ use std::{
 
 use holdfast::{Client, ClientError, wire};
 use holdfast_local::cluster::{Cluster, ClusterSpec, Process, ProcessSpec, free_port};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use tokio::net::TcpSocket;
 
 use super::{

@@ -112,7 +112,7 @@ impl Outside {
                 .start(ECHO, format!("echo-{number}"), input.clone())
                 .await
                 .unwrap();
-            assert!(run.result_within(TIMEOUT).await.unwrap() == input);
+            assert_eq!(run.result_within(TIMEOUT).await.unwrap(), input);
         }
     }
 }

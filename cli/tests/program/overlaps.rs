@@ -118,7 +118,7 @@ async fn a_worker_with_a_codec_gets_small_and_large_lists_of_plain_and_encoded_i
         for _ in 0..2 {
             assert_eq!(add(&encoding, 2).await.id(), run.id());
         }
-        assert!(run.result_within(TIMEOUT).await.unwrap() == rows);
+        assert_eq!(run.result_within(TIMEOUT).await.unwrap(), rows);
         let stored = without_codec.describe_with_input().await.unwrap().input;
         let stored = String::from_utf8_lossy(&stored);
         assert!(stored.contains("public") && !stored.contains("secret"));

@@ -276,14 +276,14 @@ async fn a_codec_hides_payloads_from_nodes(test: &TestCluster) {
     let again = "again".repeat(250_000);
     run.signal(ANSWER, again.clone()).await.unwrap();
     let output = run.result_within(TIMEOUT).await.unwrap();
-    assert!(output == format!("paid with card-4111, {again}"));
+    assert_eq!(output, format!("paid with card-4111, {again}"));
     // A client without the codec sends its signal in plain text.
     let plain = client.start(PAY, "pay-2", "cash".to_owned()).await.unwrap();
     let signal = format!(r#"{{"payload":"{again}"}}"#);
     let (status, reply) = post_to(test, "runs/pay-2/signals/answer", signal).await;
     assert_eq!(status, 200, "{reply}");
     let output = plain.result_within(TIMEOUT).await.unwrap();
-    assert!(output == format!("paid with cash, {again}"));
+    assert_eq!(output, format!("paid with cash, {again}"));
     drop(stop);
     running.await.unwrap().unwrap();
 

@@ -97,12 +97,11 @@ fn docs_errors_md_has_every_code_with_what_to_do() {
         let page = read(&format!("docs/reference/errors/{file}"));
         let title = page.lines().next().unwrap().trim_start_matches("# ");
         // Errors of a node that does not start have no status: no request receives them.
-        let (http, grpc, exit) = codes::by_id(file.trim_end_matches(".md"))
-            .map(|code| {
+        let (http, grpc, exit) =
+            codes::by_id(file.trim_end_matches(".md")).map_or_default(|code| {
                 let grpc = format!("{:?}", code.grpc);
                 (code.http.to_string(), grpc, code.exit.to_string())
-            })
-            .unwrap_or_default();
+            });
         let action = first_sentences(&page, "What to do.");
         writeln!(
             text,

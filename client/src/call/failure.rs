@@ -65,8 +65,7 @@ pub(super) fn classify(address: &str, status: &Status) -> CallError {
     }
     if is_not_grpc(status) {
         let http = http_status(status)
-            .map(|http| format!(" (it has sent the HTTP status {http})"))
-            .unwrap_or_default();
+            .map_or_default(|http| format!(" (it has sent the HTTP status {http})"));
         let message = format!(
             "{address} answers HTTP, but not gRPC; if it is the metrics port of a node, use the API port, which is 7100 by default{http}"
         );

@@ -9,7 +9,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use rand::Rng;
+use rand::RngExt;
 
 use super::{Caller, connections::Connection};
 use crate::{error::ClientError, time::millis};

@@ -163,7 +163,7 @@ impl Function {
             "entity {run} refuses a request, because its handler {name} has a bug: {bug}"
         ));
         let guest = self.state.inner.borrow_mut().guest.take();
-        let traceback = guest.map(|guest| guest.traceback).unwrap_or_default();
+        let traceback = guest.map_or_default(|guest| guest.traceback);
         Ended::refused(request, Fail::new("HANDLER_BUG", bug)).with_traceback(traceback)
     }
 

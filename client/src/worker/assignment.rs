@@ -144,9 +144,7 @@ fn input_of(execute: &v1::Execute) -> Bytes {
                 output: execute.has_output.then(|| raw(&execute.output)),
                 key: execute.key_asked.clone(),
             };
-            serde_json::to_vec(&question)
-                .map(Bytes::from)
-                .unwrap_or_default()
+            serde_json::to_vec(&question).map_or_default(Bytes::from)
         }
     }
 }

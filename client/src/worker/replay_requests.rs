@@ -29,7 +29,7 @@ struct ThreadPermit;
 impl ThreadPermit {
     fn take() -> Option<Self> {
         let add = |threads: usize| (threads < THREADS_MAX).then_some(threads + 1);
-        let added = THREADS.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
+        let added = THREADS.try_update(Ordering::Relaxed, Ordering::Relaxed, add);
         added.ok().map(|_| Self) // A permit exists only if it was taken, because its drop returns it.
     }
 }

@@ -7,7 +7,6 @@ use std::{
     fmt::Write as _,
     path::{Path, PathBuf},
     process::Command,
-    time::SystemTime,
 };
 
 use serde::Deserialize;
@@ -57,33 +56,48 @@ impl Diagnostic {
     }
 }
 
-/// The library that cargo has built last, in the same folder as this test.
-fn library(folder: &Path) -> PathBuf {
-    let files = std::fs::read_dir(folder).unwrap();
-    let files = files.map(|file| file.unwrap());
-    let libraries = files.filter(|file| {
-        let name = file.file_name().into_string().unwrap_or_default();
-        let is_rlib = file.path().extension().is_some_and(|e| e == "rlib");
-        name.starts_with("libholdfast-") && is_rlib
-    });
-    let modified =
-        |file: &std::fs::DirEntry| -> SystemTime { file.metadata().unwrap().modified().unwrap() };
-    let newest = libraries.max_by_key(modified);
-    newest.expect("this test links the library").path()
+/// What cargo has built in the folder of this test: the files `build/PACKAGE/HASH/out/NAME`.
+struct Built {
+    /// The client library that was built last.
+    library: PathBuf,
+    /// The folders of all libraries.
+    folders: Vec<PathBuf>,
+}
+
+impl Built {
+    fn find() -> Self {
+        let test = std::env::current_exe().unwrap();
+        let packages = test.ancestors().nth(4).unwrap();
+        let builds = entries_of(packages).flat_map(|package| entries_of(&package));
+        let folders: Vec<PathBuf> = builds.map(|build| build.join("out")).collect();
+        let of_client = packages.join("holdfast");
+        let library = (folders.iter())
+            .filter(|folder| folder.starts_with(&of_client))
+            .flat_map(|folder| entries_of(folder))
+            .filter(|file| file.extension().is_some_and(|e| e == "rlib"))
+            .max_by_key(|file| file.metadata().unwrap().modified().unwrap())
+            .expect("this test links the library");
+        Self { library, folders }
+    }
+}
+
+fn entries_of(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    let entries = std::fs::read_dir(folder).into_iter().flatten();
+    entries.map(|entry| entry.unwrap().path())
 }
 
 /// Compiles a program, and returns its errors.
-fn errors_of(program: &str, folder: &Path, library: &Path) -> String {
+fn errors_of(program: &str, built: &Built) -> String {
     let rustc = std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into());
+    let folders = built.folders.iter();
     let compiled = Command::new(rustc)
         .args(["--edition=2024", "--emit=metadata", "--error-format=json"])
         .arg("--diagnostic-width=1000") // otherwise long types are written to a file
         .arg("--out-dir")
         .arg(env!("CARGO_TARGET_TMPDIR"))
-        .arg("-L")
-        .arg(format!("dependency={}", folder.display()))
+        .args(folders.map(|folder| format!("-Ldependency={}", folder.display())))
         .arg("--extern")
-        .arg(format!("holdfast={}", library.display()))
+        .arg(format!("holdfast={}", built.library.display()))
         .arg(program)
         .output()
         .unwrap();
@@ -102,19 +116,15 @@ fn errors_of(program: &str, folder: &Path, library: &Path) -> String {
 
 #[test]
 fn each_mistake_is_refused_with_its_message() {
-    let test = std::env::current_exe().unwrap();
-    let folder = test.parent().unwrap();
-    let library = library(folder);
-    let programs = std::fs::read_dir("tests/ui").unwrap();
-    let programs = programs.map(|file| file.unwrap().path());
-    let mut programs: Vec<PathBuf> = programs
+    let built = Built::find();
+    let mut programs: Vec<PathBuf> = entries_of(Path::new("tests/ui"))
         .filter(|path| path.extension().is_some_and(|e| e == "rs"))
         .collect();
     programs.sort();
     assert_eq!(programs.len(), 18, "one program for each mistake");
     for program in programs {
         let expected = program.with_extension("txt");
-        let errors = errors_of(program.to_str().unwrap(), folder, &library);
+        let errors = errors_of(program.to_str().unwrap(), &built);
         if std::env::var_os("UPDATE").is_some() {
             std::fs::write(&expected, &errors).unwrap();
         }

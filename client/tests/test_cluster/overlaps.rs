@@ -130,7 +130,7 @@ async fn a_list_may_be_larger_than_an_item() {
     item(&client, "k~1", &row).await.unwrap();
     assert!(item(&client, "k~2", &row.repeat(2)).await.is_err());
     let rows = item(&client, "k~2", &row).result().await.unwrap();
-    assert!(rows == [row.as_str(); 2]);
+    assert_eq!(rows, [row.as_str(); 2]);
 }
 
 #[tokio::test]

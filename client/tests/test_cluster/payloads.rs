@@ -133,7 +133,7 @@ async fn a_run_gets_a_large_input_and_a_large_signal_and_returns_both() {
     let (film, sound) = ("f".repeat(1_000_000), "s".repeat(1_000_000));
     let start = client.start(DUB, "dub-1", film.clone());
     let run = start.with_signal(SOUND, sound.clone()).await.unwrap();
-    assert!(run.result().await.unwrap() == film + &sound);
+    assert_eq!(run.result().await.unwrap(), film + &sound);
     let text = cluster.journal("dub-1");
     assert!(text.contains("complete (2000002 bytes)"), "{text}");
     let described = run.describe_with_input().await.unwrap();

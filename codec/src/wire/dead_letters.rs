@@ -32,11 +32,7 @@ pub fn describe(view: &LetterView, request: &v1::ListDeadLettersRequest) -> v1::
         run_id: view.run.to_string(),
         request_id: letter.id.to_string(),
         name: letter.name.to_string(),
-        sender_run_id: letter
-            .sender
-            .as_ref()
-            .map(ToString::to_string)
-            .unwrap_or_default(),
+        sender_run_id: letter.sender.as_ref().map_or_default(ToString::to_string),
         workflow: letter.workflow.to_string(),
         version: letter.version.0,
         refusal: Some(v1::Failure {
@@ -53,8 +49,7 @@ pub fn describe(view: &LetterView, request: &v1::ListDeadLettersRequest) -> v1::
         target_run_id: letter
             .outgoing
             .as_ref()
-            .map(|sent| sent.spec.run.to_string())
-            .unwrap_or_default(),
+            .map_or_default(|sent| sent.spec.run.to_string()),
         ..v1::DeadLetter::default()
     };
     if request.payloads {

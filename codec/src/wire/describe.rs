@@ -91,7 +91,7 @@ pub fn tenant(order: &RunOrder) -> String {
 /// Empty if the run has none.
 pub fn serial_key(order: &RunOrder) -> String {
     let key = order.serial_key.as_ref();
-    key.map(ToString::to_string).unwrap_or_default()
+    key.map_or_default(ToString::to_string)
 }
 
 pub fn run<R: ReadRows + ?Sized>(rows: &R, run: &AnyRun) -> Result<v1::RunDescription, Fault> {
@@ -357,7 +357,7 @@ pub fn step(step: StepView) -> v1::StepInfo {
 
 /// The wire form of an optional text: empty if there is none.
 fn optional_text<T>(value: Option<&T>, to_string: impl FnOnce(&T) -> String) -> String {
-    value.map(to_string).unwrap_or_default()
+    value.map_or_default(to_string)
 }
 
 fn undos(run: &Run) -> Vec<v1::OwedUndo> {

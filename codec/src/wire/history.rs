@@ -88,11 +88,7 @@ fn to_wire(attempt: &FailedAttempt) -> v1::FailedAttempt {
         ended_unix_ms: attempt.ended.0,
         wait_ms: attempt.wait.map(|wait| wait.0),
         worker: worker.unwrap_or_default(),
-        build: attempt
-            .build
-            .as_ref()
-            .map(ToString::to_string)
-            .unwrap_or_default(),
+        build: attempt.build.as_ref().map_or_default(ToString::to_string),
         logs_link: String::new(),
         code: attempt.code.clone(),
         message: attempt.message.clone(),

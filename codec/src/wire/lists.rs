@@ -121,7 +121,7 @@ fn time_range(field: &'static str, from: Option<u64>, until: Option<u64>) -> Che
 
 pub(super) fn run_error(error: &RunError) -> v1::RunError {
     v1::RunError {
-        step: error.step.as_ref().map(Name::to_string).unwrap_or_default(),
+        step: error.step.as_ref().map_or_default(Name::to_string),
         code: error.code.clone().unwrap_or_default(),
         message: truncated_to(
             &details::for_people(&error.message),
@@ -160,13 +160,11 @@ pub fn error_group((kind, errors): (ErrorKind, ErrorGroup), registry: &Registry)
         Some(Mark::Expected) => v1::CauseMark::Expected,
     };
     v1::ErrorInfo {
-        build: build
-            .map(|build| build.name.to_string())
-            .unwrap_or_default(),
+        build: build.map_or_default(|build| build.name.to_string()),
         build_arrived_unix_ms: arrived.map_or(0, |at| at.0),
         mark: mark.into(),
         workflow: kind.workflow.to_string(),
-        step: kind.step.as_ref().map(Name::to_string).unwrap_or_default(),
+        step: kind.step.as_ref().map_or_default(Name::to_string),
         code: errors.code.unwrap_or_default(),
         message: details::for_people(&errors.message).into_owned(),
         count: errors.count,

@@ -156,11 +156,7 @@ pub fn journal_row_to_wire(group: u32, row: &JournalRow, payloads: bool) -> v1::
             .iter()
             .map(|operation| operation_to_wire(operation, payloads))
             .collect(),
-        note: row
-            .note
-            .as_ref()
-            .map(ToString::to_string)
-            .unwrap_or_default(),
+        note: row.note.as_ref().map_or_default(ToString::to_string),
         cancel: row.cancel.as_ref().map(|reason| v1::Failure {
             code: "CANCELLED".to_owned(),
             message: reason.clone(),
@@ -264,7 +260,7 @@ fn kind_to_wire(kind: &OperationKind, payloads: bool) -> v1::intent::Kind {
             signal: signal.to_string(),
             timeout_ms: timeout.map_or(0, |timeout| timeout.0),
             ask: ask.clone().unwrap_or_default(),
-            token: token.as_ref().map(Token::to_string).unwrap_or_default(),
+            token: token.as_ref().map_or_default(Token::to_string),
             yes_or_no: *yes_or_no,
             shape: String::new(),
             fallible: fallible.is_some(),
@@ -364,7 +360,7 @@ fn step_spec_to_wire(spec: &StepSpec, payloads: bool) -> v1::StepIntent {
     };
     v1::StepIntent {
         step: spec.step.to_string(),
-        queue: spec.queue.as_ref().map(Name::to_string).unwrap_or_default(),
+        queue: spec.queue.as_ref().map_or_default(Name::to_string),
         input: payload_if(payloads, &spec.input),
         retry: None,
         timeout_ms: spec.timeout.map_or(0, |timeout| timeout.0),
@@ -372,17 +368,13 @@ fn step_spec_to_wire(spec: &StepSpec, payloads: bool) -> v1::StepIntent {
         limits: spec.limits.iter().map(LimitName::to_string).collect(),
         certainty: certainty.into(),
         probe,
-        undo: spec.undo.as_ref().map(Name::to_string).unwrap_or_default(),
+        undo: spec.undo.as_ref().map_or_default(Name::to_string),
         inline: spec.inline,
         movable: spec.movable,
         key_name: spec.key_name.clone().unwrap_or_default(),
         request: spec.request.as_ref().map(|request| v1::RequestTarget {
             run_id: request.run.to_string(),
-            workflow: request
-                .workflow
-                .as_ref()
-                .map(Name::to_string)
-                .unwrap_or_default(),
+            workflow: request.workflow.as_ref().map_or_default(Name::to_string),
             name: request.name.to_string(),
             send_after_ms: request.send_after.map(|delay| delay.0),
             only_starts: request.only_starts,

@@ -108,11 +108,7 @@ pub fn status(run: &RunId, id: &RequestId, request: &RequestView) -> v1::Request
     let mut status = v1::RequestStatus {
         run_id: run.to_string(),
         request_id: id.to_string(),
-        name: record
-            .name
-            .as_ref()
-            .map(ToString::to_string)
-            .unwrap_or_default(),
+        name: record.name.as_ref().map_or_default(ToString::to_string),
         generation: record.generation.0,
         stream_position: record.stream_position().to_string(),
         ..v1::RequestStatus::default()

@@ -62,7 +62,7 @@ fn batch((position, batch): (StreamPosition, Batch)) -> v1::Batch {
         at_unix_ms: batch.at.0,
         pieces: batch.pieces,
         entry: batch.operation.map(|operation| operation.0),
-        step: batch.step.as_ref().map(Name::to_string).unwrap_or_default(),
+        step: batch.step.as_ref().map_or_default(Name::to_string),
         retry: batch.is_retry,
     }
 }

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration, time::SystemTime};
 
 use anyhow::{Result, anyhow, bail};
 use holdfast::{ClientError, Run, Status, wire::RequestState};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 use crate::{
     case::{Case, Event, Flag, Job, Kind, Label, Op},

@@ -99,9 +99,7 @@ impl Bank {
             .await
             .ok()
             .and_then(Result::ok);
-        output
-            .map(|output| String::from_utf8_lossy(&output.stdout).into_owned())
-            .unwrap_or_default()
+        output.map_or_default(|output| String::from_utf8_lossy(&output.stdout).into_owned())
     }
 }
 

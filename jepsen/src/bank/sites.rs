@@ -201,7 +201,7 @@ impl Bank {
     async fn are_leaders_preferred(&self) -> bool {
         for member in self.testbed.members() {
             let status = member.client.status(CALL_TIMEOUT).await;
-            let groups = status.map(|status| status.groups).unwrap_or_default();
+            let groups = status.map_or_default(|status| status.groups);
             let is_preferred = |partition: u32| {
                 let group = groups.iter().find(|group| group.group == partition);
                 group.is_some_and(|group| PREFERRED.has(&format!("n{}", group.leader)))

@@ -149,7 +149,7 @@ fn apply_families<'a>(
         if let Some(of_family) = settings.get(family.as_str())
             && !["", "*"].contains(&key)
         {
-            let own = settings.get(name).map(Vec::as_slice).unwrap_or_default();
+            let own = settings.get(name).map_or_default(Vec::as_slice);
             let combined = settings_of_member(own, of_family);
             settings.insert(name, combined);
         }

@@ -55,7 +55,7 @@ impl Session<'_> {
 
     pub fn load_at(&self, t: u64) -> Load {
         let earlier = &self.loads[..self.loads.partition_point(|(at, _)| *at <= t)];
-        earlier.last().map(|(_, load)| *load).unwrap_or_default()
+        earlier.last().map_or_default(|(_, load)| *load)
     }
 
     /// From when on its worker may have been dead, or may have given it up. A session expires some time after that.

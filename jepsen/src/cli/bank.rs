@@ -27,8 +27,7 @@ pub struct Bank {
     worker_cmd: Option<String>,
     /// Faults of processes and links, separated by commas, or none, or chaos
     #[arg(long, default_value = "kill-leader,kill-worker,partition")]
-    #[arg(default_value_if("lose_sites", IsPresent, "none"))]
-    #[arg(default_value_if("broken_deploys", IsPresent, "none"))]
+    #[arg(default_value_ifs([("lose_sites", IsPresent, "none"), ("broken_deploys", IsPresent, "none")]))]
     nemesis: String,
     /// Run five nodes in the sites a, b and c, and lose these in turn, such as kill-a,cut-b; leaders prefer a (needs root)
     #[arg(long, value_name = "FAULTS", value_delimiter = ',', conflicts_with_all = ["nemesis", "duration"])]

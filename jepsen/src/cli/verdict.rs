@@ -2,8 +2,8 @@
 
 use std::io;
 
-use holdfast_jepsen::checker::recorded::Records;
 use holdfast_jepsen::checker::Report;
+use holdfast_jepsen::checker::recorded::Records;
 use holdfast_jepsen::records::Outcome;
 use holdfast_jepsen::report;
 use holdfast_jepsen::run::FinishedTestRun;

@@ -80,7 +80,7 @@ pub fn problem(
     };
     for (number, expected) in expected {
         let group = content.groups.iter().find(|group| group.group == *number);
-        let actual = group.map(Expected::from_group).unwrap_or_default();
+        let actual = group.map_or_default(Expected::from_group);
         if actual.synced < expected.synced {
             let (actual, expected) = (
                 term_and_index(actual.synced),

@@ -403,12 +403,12 @@ fn hex_bytes(text: &str) -> Result<Vec<u8>, String> {
         return Err(NOT_HEX.into());
     }
     let digit = |digit: u8| char::from(digit).to_digit(16).ok_or(NOT_HEX);
-    let byte = |escape: &[u8]| -> Result<u8, String> {
+    let byte = |escape: &[u8; 4]| -> Result<u8, String> {
         if &escape[..2] != b"\\x" {
             return Err(NOT_HEX.into());
         }
         let value = digit(escape[2])? * 16 + digit(escape[3])?;
         u8::try_from(value).map_err(|_| NOT_HEX.into())
     };
-    text.chunks_exact(4).map(byte).collect()
+    text.as_chunks().0.iter().map(byte).collect()
 }

@@ -224,7 +224,7 @@ async fn acknowledge_more(testbed: &Testbed, member: &Member) -> Result<Leader, 
     let deadline = Instant::now() + ACKNOWLEDGE_TIMEOUT;
     while Instant::now() < deadline {
         let status = member.client.status(STATUS_TIMEOUT).await;
-        let groups = status.map(|status| status.groups).unwrap_or_default();
+        let groups = status.map_or_default(|status| status.groups);
         if groups.iter().any(|g| g.group == 1 && g.applied > committed) {
             return Ok(leader);
         }

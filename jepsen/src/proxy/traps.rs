@@ -114,7 +114,7 @@ impl Trap {
     fn read<T: Default>(&self, read: impl FnOnce(&RunMoments) -> T) -> T {
         let traps = self.traps.0.lock();
         let trap = traps.get(&self.run);
-        trap.map(|trap| read(&trap.moments)).unwrap_or_default()
+        trap.map_or_default(|trap| read(&trap.moments))
     }
 }
 

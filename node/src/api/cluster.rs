@@ -242,8 +242,7 @@ impl ClusterApi {
         let reservation = self.0.groups.reservation();
         let is_formed = reservation.is_some() && !nodes.is_empty();
         let (cluster, partitions) = reservation
-            .map(|reservation| (reservation.cluster_id, reservation.partitions))
-            .unwrap_or_default();
+            .map_or_default(|reservation| (reservation.cluster_id, reservation.partitions));
         Ok(Response::new(v1::TopologyReply {
             formed: is_formed,
             cluster,

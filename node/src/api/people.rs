@@ -60,7 +60,7 @@ impl PeopleApi {
         let partition = self.0.partition_of_people().await?;
         let read = self.0.read(&partition, freshness, |rows| rows.api_keys());
         let (keys, position) = read.await?;
-        let people = keys.map(|keys| keys.people.clone()).unwrap_or_default();
+        let people = keys.map_or_default(|keys| keys.people.clone());
         let now = self.0.access.keyring.now();
         let open = people
             .sign_ins

@@ -319,7 +319,7 @@ impl RunsApi {
         let mut reply = v1::ListStepsReply {
             positions,
             steps: steps.into_iter().map(describe::step).collect(),
-            next_page_token: end.map(|end| tokens.of_steps(&end)).unwrap_or_default(),
+            next_page_token: end.map_or_default(|end| tokens.of_steps(&end)),
         };
         caller.hide_quotes(&mut reply.steps);
         Ok(Response::new(reply))

@@ -53,7 +53,7 @@ impl Scans {
     pub(super) fn overload(&self) -> Option<v1::Overload> {
         let (at, host) = (*self.last_late.lock())?;
         (at.elapsed() < REPORTED_FOR).then(|| v1::Overload {
-            caller: host.map(|host| host.to_string()).unwrap_or_default(),
+            caller: host.map_or_default(|host| host.to_string()),
             ..v1::Overload::default()
         })
     }

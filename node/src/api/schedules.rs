@@ -351,8 +351,7 @@ fn summary(schedule: &Schedule, overdue: Option<Overdue>) -> v1::ScheduleInfo {
         overdue_since_unix_ms: overdue.as_ref().map_or(0, |overdue| overdue.since.0),
         blocking_run_id: overdue
             .and_then(|overdue| overdue.blocking_run)
-            .map(|run| run.to_string())
-            .unwrap_or_default(),
+            .map_or_default(|run| run.to_string()),
     }
 }
 

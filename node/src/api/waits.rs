@@ -74,7 +74,7 @@ impl WaitsApi {
         let mut reply = v1::ListWaitsReply {
             positions,
             waits: waits.into_iter().map(describe::question).collect(),
-            next_page_token: end.map(|end| tokens.of_waits(&end)).unwrap_or_default(),
+            next_page_token: end.map_or_default(|end| tokens.of_waits(&end)),
         };
         for wait in &mut reply.waits {
             if !caller.for_workflow(&wait.workflow).sees_tokens() {

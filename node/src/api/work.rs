@@ -266,6 +266,7 @@ impl StreamReader {
 
     /// Attaches the worker to a session.
     /// An error is the last message that the worker gets on this stream.
+    #[expect(clippy::result_large_err, reason = "it is returned once for a stream")]
     async fn greet(&self, hello: &v1::Hello) -> Result<(SessionId, v1::Welcome), ToWorker> {
         let Some(protocol) = self.protocol else {
             return Err(unsupported_protocol(hello));

@@ -311,9 +311,7 @@ fn worker_info(
         name: session.worker.to_string(),
         process: session.process.to_string(),
         queue: session.queue.to_string(),
-        sdk: attached
-            .map(|worker| worker.sdk.clone())
-            .unwrap_or_default(),
+        sdk: attached.map_or_default(|worker| worker.sdk.clone()),
         forwarded_by: attached.and_then(|worker| worker.forwarded_by),
         workflows: workflows.collect(),
         steps: session.steps.iter().map(Name::to_string).collect(),
@@ -333,11 +331,7 @@ fn worker_info(
         failing: trouble.is_failing,
         failing_steps: trouble.failing_steps.iter().map(Name::to_string).collect(),
         stalled: trouble.is_stalled,
-        build: session
-            .build
-            .as_ref()
-            .map(Name::to_string)
-            .unwrap_or_default(),
+        build: session.build.as_ref().map_or_default(Name::to_string),
     }
 }
 

@@ -151,7 +151,7 @@ impl BackupError {
             }
         }
         // The innermost cause is the one that people can act on. The outer ones repeat it.
-        let cause = causes.last().map(ToString::to_string).unwrap_or_default();
+        let cause = causes.last().map_or_default(ToString::to_string);
         Self::Storage { what, place, cause }
     }
 }

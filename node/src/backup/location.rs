@@ -211,7 +211,10 @@ pub(crate) fn proxy_for(
     };
     let exceptions = first(["NO_PROXY", "no_proxy"]).unwrap_or_default();
     let find = |proxy: &str| {
-        let matcher = Matcher::builder().https(proxy).no(&exceptions).build();
+        let matcher = Matcher::builder()
+            .https(proxy)
+            .no(&exceptions)
+            .build_lossy();
         matcher.intercept(endpoint)
     };
     // The library gives the same answer for an exception as for a proxy that it cannot read.

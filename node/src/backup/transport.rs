@@ -121,7 +121,7 @@ impl<C> Service<C> {
             return HttpError::new(HttpErrorKind::Connect, cause);
         };
         let causes = iter::successors(cause.source(), |&cause| cause.source());
-        let cause = causes.last().map(ToString::to_string).unwrap_or_default();
+        let cause = causes.last().map_or_default(ToString::to_string);
         let why = format!(
             "no connection through the proxy {proxy} ({cause}); correct HTTPS_PROXY, or add {} to NO_PROXY",
             self.host

@@ -469,8 +469,8 @@ impl ChangeRecorder {
         if !has_undos(before) && !has_undos(after) {
             return;
         }
-        let before = before.map(undos_in_progress).unwrap_or_default();
-        let after = after.map(undos_in_progress).unwrap_or_default();
+        let before = before.map_or_default(undos_in_progress);
+        let after = after.map_or_default(undos_in_progress);
         for (undo, attempts) in &before {
             if !after
                 .iter()

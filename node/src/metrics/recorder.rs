@@ -103,5 +103,5 @@ pub(crate) async fn upkeep(mut stop: watch::Receiver<bool>) {
 pub fn render() -> String {
     process::refresh();
     metrics::counter!("holdfast_log_lines_dropped_total").absolute(stderr::dropped_lines());
-    handle().map(|handle| handle.render()).unwrap_or_default() + &NAMED_GAUGES.render()
+    handle().map_or_default(|handle| handle.render()) + &NAMED_GAUGES.render()
 }

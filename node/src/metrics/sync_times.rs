@@ -12,9 +12,7 @@ pub(crate) fn fsync_p99_ms() -> u32 {
 pub(crate) type Bucket = (f64, f64);
 
 pub(crate) fn sync_buckets() -> Vec<Bucket> {
-    let text = recorder::handle()
-        .map(|handle| handle.render())
-        .unwrap_or_default();
+    let text = recorder::handle().map_or_default(|handle| handle.render());
     buckets(&text, "holdfast_log_fsync_duration_seconds_bucket")
 }
 

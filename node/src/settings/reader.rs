@@ -172,8 +172,7 @@ impl Reader {
     fn text(&self, name: &'static str) -> String {
         self.values
             .get(name)
-            .map(|(value, _)| value.clone())
-            .unwrap_or_default()
+            .map_or_default(|(value, _)| value.clone())
     }
 
     fn list(&self, name: &'static str) -> Vec<String> {

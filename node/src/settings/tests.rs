@@ -1,6 +1,6 @@
 //! Tests of the settings as a node uses them.
 
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 use super::*;
 use crate::diagnostics::redact;

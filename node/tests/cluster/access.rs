@@ -360,8 +360,8 @@ async fn a_node_whose_clock_is_behind_needs_a_key_like_the_others() {
 async fn a_node_that_has_just_lost_its_quorum_does_not_call_a_key_unknown() {
     let mut cluster = Cluster::formed(1).await;
     protect(&cluster).await;
-    for other in 1..3 {
-        cluster.nodes[other].kill();
+    for other in &mut cluster.nodes[1..] {
+        other.kill();
     }
     // One of the others may have created this key before it died.
     let request = with_key(Some(&key(2)), v1::ListRequest::default());
@@ -373,8 +373,8 @@ async fn a_node_that_has_just_lost_its_quorum_does_not_call_a_key_unknown() {
 async fn without_a_quorum_a_key_only_shows_the_state_of_the_cluster() {
     let mut cluster = Cluster::formed(1).await;
     let admin = protect(&cluster).await;
-    for other in 1..3 {
-        cluster.nodes[other].stop().await;
+    for other in &mut cluster.nodes[1..] {
+        other.stop().await;
     }
     tokio::time::sleep(EFFECTIVE_AFTER).await;
     let stale = v1::ListRequest {

@@ -43,7 +43,7 @@ use tonic_types::StatusExt;
 fn codes(refusal: &Status) -> (Code, String) {
     let details = refusal.get_error_details();
     let info = details.error_info();
-    let error_code = info.map(|info| info.reason.clone()).unwrap_or_default();
+    let error_code = info.map_or_default(|info| info.reason.clone());
     (refusal.code(), error_code)
 }
 

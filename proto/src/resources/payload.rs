@@ -23,7 +23,7 @@ impl Payload {
         }
         let as_base64 = || to_raw_value(&json!({ "$base64": BASE64_STANDARD.encode(bytes) }));
         let text = serde_json::from_slice(bytes).or_else(|_| as_base64());
-        text.map(Self).unwrap_or_default()
+        text.map_or_default(Self)
     }
 
     pub fn text(&self) -> &str {

@@ -188,7 +188,7 @@ impl From<v1::ScheduleInfo> for Schedule {
 }
 
 fn local(time: Option<&v1::ScheduledTime>) -> String {
-    time.map(|time| time.local.clone()).unwrap_or_default()
+    time.map_or_default(|time| time.local.clone())
 }
 
 /// A run that starts later.

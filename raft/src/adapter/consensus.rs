@@ -475,7 +475,7 @@ impl Consensus {
     pub(crate) fn stored_members(&self) -> BTreeMap<NodeId, Member> {
         let (_, stored) = self.state.applied();
         let membership = stored.and_then(|(_, bytes)| membership_from_bytes(&bytes).ok());
-        membership.as_ref().map(members_of).unwrap_or_default()
+        membership.as_ref().map_or_default(members_of)
     }
 
     /// Waits until the status fulfils `condition`. Returns whether it did in time.

@@ -162,8 +162,7 @@ impl<M: Machine> FormingService for Forming<M> {
             has_log: groups.has_log(),
             knows_caller: known.is_some(),
             known_incarnation: known
-                .map(|incarnation| incarnation.as_bytes().to_vec().into())
-                .unwrap_or_default(),
+                .map_or_default(|incarnation| incarnation.as_bytes().to_vec().into()),
             caller_is_member: from.is_some_and(|from| is_member(from.id)),
             api_address: groups.settings.api_address.clone(),
             level: M::LEVEL_MAX,

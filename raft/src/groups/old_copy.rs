@@ -114,7 +114,7 @@ impl<M: Machine> Groups<M> {
         let mut members: BTreeMap<NodeId, Member> = stored.flatten().collect();
         if members.is_empty() {
             let reservation = self.reservation();
-            members = reservation.map(|r| r.members).unwrap_or_default();
+            members = reservation.map_or_default(|r| r.members);
         }
         members.remove(&self.settings.node);
         let peers = members

@@ -423,7 +423,7 @@ async fn two_snapshots_received_at_once_do_not_mix() {
     let second = receiver.receive(second.as_mut());
     receiver.install(first_meta, first).await;
     receiver.install(second_meta, second).await;
-    assert!(receiver.contents().rows == small.contents().rows);
+    assert_eq!(receiver.contents().rows, small.contents().rows);
 }
 
 #[tokio::test]
@@ -543,6 +543,6 @@ async fn a_long_read_delays_no_entry_and_goes_on_seeing_the_rows_of_its_beginnin
             (before, scan())
         })
     });
-    assert!(before == after);
+    assert_eq!(before, after);
     assert_eq!(fixture.contents().rows.len(), before.len() + 100);
 }

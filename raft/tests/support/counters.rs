@@ -38,7 +38,7 @@ impl Recorder for CounterRecorder {
     fn register_counter(&self, key: &Key, _: &Metadata<'_>) -> Counter {
         let mut counters = counters().lock();
         let counter = counters.entry(key.name().to_owned()).or_default();
-        Counter::from_arc(Arc::clone(counter))
+        Counter::from_arc(Arc::<AtomicU64>::clone(counter))
     }
 
     fn register_gauge(&self, _: &Key, _: &Metadata<'_>) -> Gauge {

@@ -293,7 +293,10 @@ fn a_list_ends_before_the_item_that_would_exceed_its_bytes() {
     assert_eq!(exactly_full.status(&id(1)), Status::Ready);
 
     assert_eq!(send(&mut story, item(9, "12")), id(9));
-    assert!(execute(&mut story, &id(1), worker) == format!("[{}]", items.join(",")));
+    assert_eq!(
+        execute(&mut story, &id(1), worker),
+        format!("[{}]", items.join(","))
+    );
     let stored = story.rows.input(&id(1), Generation(1)).unwrap().unwrap();
     assert!(PayloadId::parse(&stored).is_some());
 }

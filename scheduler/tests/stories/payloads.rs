@@ -599,7 +599,7 @@ fn a_large_answer_is_not_found_any_more_after_a_later_generation_has_folded_its_
     call(&mut story, &answer);
     let answered = story.rows.question(Token::new(7)).unwrap().unwrap();
     let first = |story: &Story| repeated_payload::of_answer(&story.rows, &answered).unwrap();
-    assert!(first(&story) == Some(large("1")));
+    assert_eq!(first(&story), Some(large("1")));
 
     let mut driver = story.drive(&id, worker);
     story.advance(&mut driver, vec![], vec![complete()]);

@@ -263,7 +263,7 @@ fn a_step_without_a_clear_answer_keeps_its_key_through_all_restarts() {
         let done = driver.done(0);
         story.advance(&mut driver, vec![done], vec![ship()]);
         let kept = driver.grants[1].key_source.clone();
-        assert_eq!(kept, Some(source(1, 1)).filter(|_| generation > 1));
+        assert_eq!(kept, (generation > 1).then(|| source(1, 1)));
         let gave_up = driver.failed(1);
         story.advance(&mut driver, vec![gave_up], vec![]);
         story.advance(&mut driver, vec![], vec![fail("GAVE_UP")]);

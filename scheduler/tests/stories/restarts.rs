@@ -209,7 +209,7 @@ fn a_kept_timer_has_the_same_time_and_a_kept_sleep_begins_again() {
         assert!(is_second_generation(&reply), "{reply:?}");
         let run = story.live_run(&id);
         let timer = run.open.get(&OperationNo(0));
-        let expected = Some(due).filter(|_| is_open);
+        let expected = is_open.then_some(due);
         assert_eq!(timer.and_then(OpenOperation::next_due), expected);
         let slept = run.open[&OperationNo(1)].next_due();
         assert_eq!(slept, Some(story.now.after(Millis(5_000))));

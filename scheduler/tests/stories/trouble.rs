@@ -290,7 +290,7 @@ fn ten_thousand_runs_that_time_out_are_in_two_lists() {
         story.live_run(&second).starts_at()
     );
     let all = notices(&story, &first) + &notices(&story, &second);
-    assert!(values(&all, "run_id") == ids);
+    assert_eq!(values(&all, "run_id"), ids);
     assert_eq!(values(&all, "status")[0], "timed_out");
     assert_eq!(
         values(&all, "message")[0],

@@ -1,7 +1,6 @@
 //! Replays random journals, deliveries and replies in a worker, which must continue or give up, but never panic.
 
 #![no_main]
-#![expect(clippy::print_stderr, reason = "libFuzzer shows this with the crash")]
 
 // The worker catches panics of the workflow itself. Any other panic ends the process.
 libfuzzer_sys::fuzz_target!(

@@ -96,7 +96,7 @@ impl Cost {
         let commits =
             |(old, new): &(&String, &String)| mean(old, new, "holdfast_raft_commit_duration", "");
         let leader = metrics().max_by(|a, b| commits(a).count.total_cmp(&commits(b).count));
-        let leader_commits = leader.as_ref().map(commits).unwrap_or_default();
+        let leader_commits = leader.as_ref().map_or_default(commits);
         let stages = leader.into_iter().flat_map(|(old, new)| {
             STAGES.map(|stage| {
                 let label = format!("stage=\"{stage}\"");

@@ -610,7 +610,7 @@ impl Bench {
                 ..measurement
             };
             results::print(&[measurement], self.json);
-            for (node, size) in (1..).zip(local.map(Local::sizes).unwrap_or_default()) {
+            for (node, size) in (1..).zip(local.map_or_default(Local::sizes)) {
                 if self.json {
                     let mut value = size.json();
                     value["node"] = node.into();

@@ -13,7 +13,7 @@ use holdfast::{
 };
 use holdfast_local::cluster::{Process, ProcessSpec};
 use holdfast_node::backup::NewRun;
-use rand::{Rng, SeedableRng, rngs::SmallRng};
+use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use serde_json::json;
 
 use super::{local::STOP_TIMEOUT, requests, streams};

@@ -93,7 +93,7 @@ fn describe_outcome(outcome: &wire::Outcome, entry: Option<&wire::Intent>) -> St
         Some(Request::Child(child)) if child.detached => "started",
         _ => "completed",
     };
-    let name = entry.map(name).unwrap_or_default();
+    let name = entry.map_or_default(name);
     if entry.is_some_and(|entry| matches!(entry.kind, Some(Request::UndoTo(_)))) {
         return "steps undone".to_owned();
     }

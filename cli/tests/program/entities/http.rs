@@ -38,7 +38,7 @@ async fn every_node_reads_and_replaces_a_large_state_and_refuses_a_request() {
         assert_eq!(get(&format!("{reply}?wait=30s")).await["code"], "HF2008");
 
         assert_eq!(send(Method::PUT, &url, body.clone()).await.0, 200);
-        assert!(get(&url).await["state"] == state);
+        assert_eq!(get(&url).await["state"], state);
         assert_eq!(send(Method::PUT, &url, body).await.0, 409);
     }
 }

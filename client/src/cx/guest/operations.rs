@@ -161,7 +161,7 @@ fn set_typed_options(
     undo: Option<String>,
     probe: Option<String>,
 ) {
-    step.output_shape = output.map(|shape| shape.text()).unwrap_or_default();
+    step.output_shape = output.map_or_default(|shape| shape.text());
     step.undo = undo.unwrap_or_default();
     if let Some(probe) = probe {
         certainty::set(step, v1::Certainty::Reconcile);

@@ -232,7 +232,7 @@ fn failure_of(address: &str, status: &Status) -> Result<Attached, String> {
         Code::Unauthenticated | Code::PermissionDenied
     ) {
         return Ok(Attached::Refused(v1::Refused {
-            code: info.map(|info| info.reason).unwrap_or_default(),
+            code: info.map_or_default(|info| info.reason),
             message: status.message().to_owned(),
         }));
     }

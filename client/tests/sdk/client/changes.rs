@@ -219,10 +219,7 @@ async fn a_batch_selects_no_runs_if_a_node_has_ignored_a_filter() {
             ..Default::default()
         }));
         let found = batch.find(client.runs().retrying().step("charge"), 9).await;
-        let why = found
-            .err()
-            .map(|error| error.to_string())
-            .unwrap_or_default();
+        let why = found.err().map_or_default(|error| error.to_string());
         assert_eq!(why.contains("older release"), is_refused, "{why}");
     }
     assert!(batch.find(client.runs().statuses([]), 9).await.is_err());

@@ -525,7 +525,7 @@ impl Generator {
     fn random_session(&mut self) -> SessionId {
         let sessions = sessions(&self.history.group);
         let session = self.dice.choose(&sessions);
-        session.map(|(id, _)| *id).unwrap_or_default()
+        session.map_or_default(|(id, _)| *id)
     }
 
     /// A request id that no other command has.

@@ -311,7 +311,7 @@ impl Node {
     /// The group clock, or 0 if the node does not lead.
     fn now(&self) -> Timestamp {
         let now = |(clock, mono_ms): (Timestamp, u64)| clock.after(Millis(self.mono_ms - mono_ms));
-        self.leads_since.map(now).unwrap_or_default()
+        self.leads_since.map_or_default(now)
     }
 
     fn record_sign_of_life(&mut self, session: SessionId) {

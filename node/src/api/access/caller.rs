@@ -256,7 +256,7 @@ impl Caller {
         if !self.has_workflow_limits() {
             return Ok(());
         }
-        let key = self.key_name().map(Name::as_str).unwrap_or_default();
+        let key = self.key_name().map_or_default(Name::as_str);
         let queue = queue.unwrap_or("QUEUE");
         let message = format!(
             "the API key {key} is limited to workflows, but a worker without workflows gets the steps of all workflows in its queue; use a key that is limited to this queue instead (`holdfast key create NAME --role worker --queue {}`)",
@@ -275,7 +275,7 @@ impl Caller {
             );
             return Err(status::with_code(codes::OUTSIDE_LIMITS, message));
         }
-        let key = self.key_name().map(Name::as_str).unwrap_or_default();
+        let key = self.key_name().map_or_default(Name::as_str);
         let message = format!(
             "the API key {key} is not meant for the {kind} {name}; use a key without this limit (`holdfast key list`)"
         );

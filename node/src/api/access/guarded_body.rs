@@ -95,7 +95,7 @@ impl<F: Fn() -> Refusal + Unpin> HttpBody for GuardedBody<F> {
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.body.as_ref().map(Body::size_hint).unwrap_or_default()
+        self.body.as_ref().map_or_default(Body::size_hint)
     }
 }
 

@@ -179,7 +179,7 @@ impl Access {
         let headers = request.headers();
         let list = self.keys_for(rule, trusted, headers).await?;
         let keys = list.keys.as_deref();
-        let now = keys.map(|_| self.keyring.now()).unwrap_or_default(); // only keys expire
+        let now = keys.map_or_default(|_| self.keyring.now()); // only keys expire
         if is_from_node(headers, keys, now) {
             return Ok(Permission {
                 caller: self.forwarded_client(request, sender, keys.is_some()),

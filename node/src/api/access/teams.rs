@@ -50,7 +50,7 @@ impl Api {
         let (Some(workflow), _) = read.await? else {
             return Ok(());
         };
-        let key = caller.key_name().map(Name::as_str).unwrap_or_default();
+        let key = caller.key_name().map_or_default(Name::as_str);
         let message = format!(
             "the workflow {workflow} belongs to a queue that the API key {key} is not meant for; give your workflow another name, or if it is the same one, use a key that also has `--workflow {workflow}`"
         );

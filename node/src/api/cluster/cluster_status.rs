@@ -254,9 +254,7 @@ impl ClusterApi {
                 node.disk_free_percent = Some(status.disk_free_percent);
                 node.disk_mark = status.disk_mark;
                 let own = status.nodes.iter().find(|own| own.node == node.node);
-                node.backup_problem = own
-                    .map(|own| own.backup_problem.clone())
-                    .unwrap_or_default();
+                node.backup_problem = own.map_or_default(|own| own.backup_problem.clone());
                 node.held_log = own.and_then(|own| own.held_log);
                 if let Some(own) = own {
                     node.site.clone_from(&own.site);
@@ -315,7 +313,7 @@ impl ClusterApi {
 
 fn overload(source: Source) -> v1::Overload {
     let mut overload = v1::Overload {
-        caller: source.host.map(|host| host.to_string()).unwrap_or_default(),
+        caller: source.host.map_or_default(|host| host.to_string()),
         ..v1::Overload::default()
     };
     match source.name {

@@ -119,7 +119,7 @@ fn retention_settings(
         let about = cluster::description(name);
         v1::ClusterSetting {
             name: name.to_owned(),
-            value: value.map(format_duration).unwrap_or_default(),
+            value: value.map_or_default(format_duration),
             is_set: stored.is_some(),
             about: match kept.get(name).filter(|_| stored.is_none()) {
                 Some(kept) => format!("{about}; the folder has kept {kept}"),

@@ -64,7 +64,7 @@ impl EntitiesApi {
             }
             caller.hide_quotes(letter);
         }
-        let next_page_token = end.map(|end| tokens.of_letters(&end)).unwrap_or_default();
+        let next_page_token = end.map_or_default(|end| tokens.of_letters(&end));
         Ok(Response::new(v1::ListDeadLettersReply {
             positions,
             dead_letters: letters,

@@ -128,7 +128,7 @@ impl EventData {
     pub(super) fn new(partition: u32, change: Change, at: Timestamp) -> Self {
         let at = format::time(at.0);
         let names = |run: &RunRef| (run.id.to_string(), run.workflow.to_string());
-        let (run_id, workflow) = change.run().map(names).unwrap_or_default();
+        let (run_id, workflow) = change.run().map_or_default(names);
         match change {
             Change::Status {
                 generation,

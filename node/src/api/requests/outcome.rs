@@ -122,7 +122,7 @@ impl<'a> WatchedRequest<'a> {
         let freshness = freshness(self.partition.number, false, request.position);
         let own = Box::pin(self.describe(freshness)).await;
         // The state is true even if this node cannot explain it.
-        request.explanation = own.map(|own| own.status.explanation).unwrap_or_default();
+        request.explanation = own.map_or_default(|own| own.status.explanation);
     }
 
     /// Whether a repeat with this start would queue the request anew.

@@ -64,7 +64,7 @@ impl SchedulesApi {
         Ok(Response::new(v1::ListUpcomingReply {
             positions,
             starts,
-            next_page_token: end.map(|end| tokens.of_runs(&end)).unwrap_or_default(),
+            next_page_token: end.map_or_default(|end| tokens.of_runs(&end)),
         }))
     }
 }

@@ -269,7 +269,7 @@ fn tail(
         run.generation(),
     );
     let stream = streams.get(generation, &stream.name);
-    let place = stream.map(|stream| stream.last).unwrap_or_default();
+    let place = stream.map_or_default(|stream| stream.last);
     Ok(StreamPosition { generation, place })
 }
 

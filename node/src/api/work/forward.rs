@@ -157,7 +157,5 @@ pub(super) fn verify_cluster(api: &Api, hello: &v1::Hello) -> Result<(), Status>
 
 fn genesis(api: &Api) -> String {
     let reservation = api.groups.reservation();
-    reservation
-        .map(|cluster| cluster.genesis.to_string())
-        .unwrap_or_default()
+    reservation.map_or_default(|cluster| cluster.genesis.to_string())
 }

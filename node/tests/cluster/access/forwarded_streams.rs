@@ -13,6 +13,7 @@ async fn cluster() -> Cluster {
 }
 
 /// Attaches a worker at a follower, as soon as that knows the leader.
+#[expect(clippy::result_large_err, reason = "tests match the message")]
 async fn attach(
     cluster: &Cluster,
     follower: usize,

@@ -314,7 +314,7 @@ impl Cluster {
         loop {
             let code_of = |status: &tonic::Status| {
                 let info = tonic_types::StatusExt::get_details_error_info(status);
-                info.map(|info| info.reason).unwrap_or_default()
+                info.map_or_default(|info| info.reason)
             };
             match self.runs(node).get(get(run)).await {
                 Err(status) if code_of(&status) == code => return status,

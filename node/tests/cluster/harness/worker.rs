@@ -48,11 +48,13 @@ pub struct Worker {
 
 impl Worker {
     /// Attaches a worker, with credit for any amount of work. If it is refused, returns the message of the node.
+    #[expect(clippy::result_large_err, reason = "tests match the message")]
     pub async fn attach(channel: Channel, hello: v1::Hello) -> Result<Self, Option<To>> {
         Self::attach_with(channel, hello, Request::new).await
     }
 
     /// Like `attach`, with a request that may have an API key.
+    #[expect(clippy::result_large_err, reason = "tests match the message")]
     pub async fn attach_with(
         channel: Channel,
         hello: v1::Hello,

@@ -48,7 +48,7 @@ async fn large_entries_stay_whole_if_a_release_without_blob_files_merges_the_log
     drop(earlier_release);
     let found = read_all(&open(folder.path()).unwrap(), GROUP).unwrap();
     let expected = [vec![entry(1, 0)], large_entries(1..4), vec![entry(1, 4)]];
-    assert!(found == expected.concat());
+    assert_eq!(found, expected.concat());
 }
 
 #[tokio::test]

@@ -130,7 +130,7 @@ fn try_of<R: Rows>(context: &ApplyContext<'_, R>, request: &SendRequest) -> Requ
         .sender
         .as_ref()
         .filter(|_| context.level >= levels::SECOND_TRIES);
-    sender.map(|sender| sender.this_try).unwrap_or_default()
+    sender.map_or_default(|sender| sender.this_try)
 }
 
 /// The sender takes the outcome that the request has or gets. So a late call of this try must not begin another one.

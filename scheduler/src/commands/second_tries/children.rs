@@ -102,7 +102,7 @@ pub(super) fn choose_id<R: Rows>(
     let is_needed = holder.second_try.asks() || standing::stands_in_child(context, &spec.run)?;
     if is_needed && !is_chosen {
         spec.run = free_id(context, &spec.run)?;
-        *claimed = Some(afresh).filter(|_| !holder.second_try.asks());
+        *claimed = (!holder.second_try.asks()).then_some(afresh);
     } else {
         if !is_needed {
             context.delete(tried.key(&holder.call.name, *number));

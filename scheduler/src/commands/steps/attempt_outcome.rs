@@ -40,7 +40,7 @@ pub fn finish_attempt<R: Rows>(
         let seen = finish_withdrawn_attempt(context, run, operation, phase, outcome)?;
         // While the run goes on, only the undo of the step needs the outcome.
         let is_needed = run.is_ending() || matches!(seen, Outcome::Done(_));
-        Some(seen).filter(|_| is_needed)
+        is_needed.then_some(seen)
     } else if let Some(after) = poll_delay(outcome, context.level) {
         release_limits(context, run, operation)?;
         if let Some(step) = run.step_mut(operation) {

@@ -2,8 +2,6 @@
 //!
 //! Each rule is a function that returns what it finds, and each has a test with a planted violation.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails here")]
-
 mod architecture;
 mod dependencies;
 mod examples;

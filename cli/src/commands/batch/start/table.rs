@@ -127,7 +127,7 @@ fn candidates(text: &str) -> Vec<Candidate<'_>> {
                     line,
                     text: rest,
                     delimiter,
-                    cells: first.as_ref().map(cells_of).unwrap_or_default(),
+                    cells: first.as_ref().map_or_default(cells_of),
                 });
             }
         }

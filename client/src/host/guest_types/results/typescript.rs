@@ -46,9 +46,7 @@ fn interface(results: &Results, declaration: &Declaration) -> String {
     ];
     let paragraphs: Vec<&str> = paragraphs.into_iter().flatten().collect();
     let base = results.base_of(declaration);
-    let extends = base
-        .map(|base| format!(" extends {}", name_of(base)))
-        .unwrap_or_default();
+    let extends = base.map_or_default(|base| format!(" extends {}", name_of(base)));
     let mut lines = vec![
         comment("", &paragraphs),
         format!("export interface {}{extends} {{", name_of(declaration)),
@@ -69,7 +67,7 @@ fn interface(results: &Results, declaration: &Declaration) -> String {
 
 fn reader(results: &Results, declaration: &Declaration) -> String {
     let base = results.base_of(declaration);
-    let mut fields = base.map(|base| results.fields_of(base)).unwrap_or_default();
+    let mut fields = base.map_or_default(|base| results.fields_of(base));
     fields.extend(results.fields_of(declaration));
     let converted = |field: &Field| {
         let read = conversion(results, &field.kind)?;

@@ -30,7 +30,7 @@ pub(super) fn run_in(row: Option<&Row>) -> Option<&Arc<Run>> {
 }
 
 fn leases_of(run: Option<&Arc<Run>>) -> Vec<(Work, Fence)> {
-    let leases = run.map(|run| run.leases()).unwrap_or_default();
+    let leases = run.map_or_default(|run| run.leases());
     leases
         .into_iter()
         .map(|(work, lease)| (work, lease.fence))

@@ -72,10 +72,7 @@ impl From<HeldAttempt> for v1::HeldAttempt {
         });
         Self {
             lease: attempt.lease,
-            progress: attempt
-                .progress
-                .map(Payload::into_bytes)
-                .unwrap_or_default(),
+            progress: attempt.progress.map_or_default(Payload::into_bytes),
             saved,
         }
     }

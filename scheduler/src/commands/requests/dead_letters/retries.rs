@@ -80,8 +80,7 @@ pub fn note_handled<R: Rows>(
     let source = run
         .open_requests
         .get(number)
-        .map(|open| open.source)
-        .unwrap_or_default();
+        .map_or_default(|open| open.source);
     if source == RequestSource::Client {
         return Ok(());
     }

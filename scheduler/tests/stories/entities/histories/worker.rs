@@ -95,7 +95,7 @@ impl History {
     fn advance(&mut self) {
         let mut lease = self.lease.take().unwrap();
         let mut results = Vec::new();
-        for (work, held) in self.entity().map(|run| run.leases()).unwrap_or_default() {
+        for (work, held) in self.entity().map_or_default(|run| run.leases()) {
             if let Work::Step(_, operation) = work
                 && !self.one_in(4)
             {
