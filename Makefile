@@ -51,7 +51,7 @@ demo-python: ## creates a project in Python with the build of the demo, and exec
 	$(ready)
 	$(program)
 	exec scripts/first-project python "$${PROJECT:-shop-python}"
-demo-typescript: ## does the same in TypeScript (Node.js 20.19; PROJECT=shop-typescript)
+demo-typescript: ## does the same in TypeScript (Node.js 26; PROJECT=shop-typescript)
 	@scripts/setup python3 strip:binutils
 	scripts/tools/node-modules typescript packing
 	$(ready)
@@ -103,7 +103,7 @@ dist: ## builds the optimized programs of all packages in target/bin
 wheel: ## packs them as two wheels, in target/package
 	@scripts/setup python3/ensurepip:python3-venv
 	scripts/pack/wheels
-npm: ## packs them as an npm package, in target/package (Node.js 20.19)
+npm: ## packs them as an npm package, in target/package (Node.js 26)
 	@scripts/setup python3
 	scripts/pack/npm
 package: wheel ## packs the wheels and a Debian package, in target/package
@@ -122,7 +122,7 @@ kubernetes-alerts: ## writes the alerts of deploy/monitoring/alerts.yml to the r
 	@scripts/pack/kubernetes-alerts >deploy/kubernetes/monitoring/rules.yaml
 bench: wheel ## prints the figures of docs/operate/performance.md; measures Restate as well if PEERS_DIR has restate3.sh
 	@scripts/bench "$${CARGO_TARGET_DIR:-target}/package" $(if $(PEERS_DIR),'$(PEERS_DIR)/restate3.sh')
-compare: ## measures Holdfast in turns with Restate, DBOS and an earlier release (docs/internals/comparisons.md has the variables; Node.js 20.19, micromamba)
+compare: ## measures Holdfast in turns with Restate, DBOS and an earlier release (docs/internals/comparisons.md has the variables; Node.js 26, micromamba)
 	@scripts/setup $(python_with_venv)
 	PYTHONPATH=scripts exec python3 -m compare $(if $(ONLY),--only $(ONLY)) $(if $(PROGRAMS),--programs '$(PROGRAMS)') \
 	  $(if $(RELEASE_PROGRAMS),--release-programs '$(RELEASE_PROGRAMS)') $(if $(RELEASE),--release $(RELEASE)) \
@@ -142,7 +142,7 @@ check-format: ## checks the formatting of all Rust code
 check-python: ## checks the formatting, the lints and the types of all Python code
 	@scripts/setup $(python_with_venv)
 	scripts/check/python
-check-typescript: ## checks the formatting, the lints and the types of the TypeScript package (Node.js 20.19)
+check-typescript: ## checks the formatting, the lints and the types of the TypeScript package (Node.js 26)
 	@scripts/check/typescript
 check-dependencies: ## checks the licences and the sources of all crates, and that none is banned
 	@scripts/setup
@@ -152,7 +152,7 @@ check-workflows: ## checks the workflows for GitHub (needs actionlint, or microm
 check-advisories: ## checks that no crate has a known vulnerability; downloads the database of RustSec
 	@scripts/setup
 	scripts/check/dependencies advisories
-check-console: ## checks, tests and builds the web console, and compares console/dist with the committed files (Node.js 20.19)
+check-console: ## checks, tests and builds the web console, and compares console/dist with the committed files (Node.js 26)
 	@scripts/test/console
 check-mac: ## checks that the client, the host and the server compile for macOS (needs its target of rustup, or micromamba)
 	@scripts/setup
@@ -176,7 +176,7 @@ test-long: ## runs the Rust tests that `make test-all` leaves out, because they 
 	cargo test --workspace --all-features --test core_simulation -- --ignored
 	cargo test --workspace --all-features --test cluster_simulation
 	$(MAKE) --no-print-directory sim-core
-test-budgets: ## compares commands, rows, bytes, frames and allocations with their budgets (Node.js 20.19; UPDATE=1 changes them)
+test-budgets: ## compares commands, rows, bytes, frames and allocations with their budgets (Node.js 26; UPDATE=1 changes them)
 	@scripts/setup $(python)
 	$(ready)
 	scripts/test/budgets rust python typescript $(if $(UPDATE),--update)
@@ -196,27 +196,17 @@ test-newest-python: ## runs the quick tests of the Python package with the newes
 	@scripts/setup $(python_with_venv)
 	$(ready)
 	VERSIONS=3.15 scripts/test/python-versions -m quick --numprocesses 2
-test-typescript: ## runs the tests of the TypeScript package and of its examples (Node.js 20.19; ONLY=… selects files and tests by name)
+test-typescript: ## runs the tests of the TypeScript package and of its examples (Node.js 26; ONLY=… selects files and tests by name)
 	@scripts/setup $(python)
 	$(ready)
 	$(program) --example languages
 	scripts/test/typescript $(if $(ONLY),'--only=$(ONLY)')
-test-newest-node: ## runs the quick tests in TypeScript, the adapter for the AI SDK and the examples agent and mcp with the newest Node.js (needs it, or micromamba)
-	@scripts/setup python3 strip:binutils
+test-typescript-examples: ## tests the examples in TypeScript that are projects, and the commands of the quickstart and the tutorial (Node.js 26)
+	@scripts/setup $(python_with_venv) strip:binutils
 	$(ready)
 	$(program)
-	scripts/tools/with-node newest scripts/test/typescript --quick
-	scripts/tools/with-node newest scripts/try/examples $(bin) agent mcp
-test-node-versions: ## runs all tests in TypeScript and `make test-npm` with Node.js 20, 22, 24 and 26 (VERSIONS='22 24' selects some)
-	@scripts/setup $(python_with_venv) strip:binutils pgrep:procps
-	$(ready)
-	$(program) --example languages
-	for version in $(or $(VERSIONS),oldest 22 24 newest); do
-	  scripts/tools/with-node $$version scripts/test/typescript
-	  scripts/tools/with-node $$version $(MAKE) --no-print-directory test-npm
-	done
-	scripts/tools/with-node newest scripts/try/examples $(bin)
-	scripts/tools/with-node newest cargo test --workspace --all-features --test builds -- --ignored in_typescript
+	scripts/try/examples $(bin)
+	cargo test --workspace --all-features --test builds -- --ignored in_typescript
 test-console: ## builds console/dist, compares it with the committed files, and tests the console in Chromium with three nodes (ONLY=sign-in selects files by name)
 	@$(ready)
 	$(program) --example checkout
@@ -234,7 +224,7 @@ test-providers: ## tests the adapters for agents with the libraries of OpenAI, A
 	$(ready)
 	scripts/test/providers
 	$(program)
-	PROVIDERS=all scripts/tools/with-node newest scripts/test/typescript test/ai/providers.test.ts test/ai/chat.test.ts
+	PROVIDERS=all scripts/test/typescript test/ai/providers.test.ts test/ai/chat.test.ts
 test-releases: ## tests programs, workers, nodes and data of earlier releases together with this one
 	@scripts/setup /proc $(python_with_venv) faketime
 	$(ready)
@@ -248,7 +238,7 @@ test-wheels: ## tries `make demo-python`, and installs its wheels without Rust (
 	$(if $(WHEELS),,$(ready); $(server); scripts/try/first-project python)
 	scripts/try/wheels $(if $(WHEELS),'$(WHEELS)',$(debug_packages))
 	scripts/try/pip-git --without-cargo
-test-demo-typescript: ## tries `make demo-typescript` (Node.js 20.19)
+test-demo-typescript: ## tries `make demo-typescript` (Node.js 26)
 	@scripts/setup python3 strip:binutils pgrep:procps
 	$(ready)
 	$(server)
@@ -300,11 +290,11 @@ test-namespaces: ## tests what needs namespaces: packet rules of the tests under
 	$(ready)
 	cargo test --workspace --all-features --test netns -- --include-ignored --test-threads=1
 	cargo test --workspace --all-features --test program -- --ignored first_process --test-threads=1
-test-databases: ## tests steps that write to PostgreSQL and SQLite, in Python and TypeScript (Node.js 20.19; PostgreSQL or micromamba)
+test-databases: ## tests steps that write to PostgreSQL and SQLite, in Python and TypeScript (Node.js 26; PostgreSQL or micromamba)
 	@scripts/setup /proc $(python_with_venv)
 	$(ready)
 	scripts/test/databases
-test-nginx: ## tests deploy/nginx with workers and clients that reach nothing but nginx (root, Node.js 20.19; LENGTH=long adds the long tests)
+test-nginx: ## tests deploy/nginx with workers and clients that reach nothing but nginx (root, Node.js 26; LENGTH=long adds the long tests)
 	@scripts/setup /proc $(python_with_venv) ip:iproute2 iptables curl
 	$(ready)
 	$(server)
@@ -331,7 +321,7 @@ sim-ci: ## does the same with the few seeds that CI plays, and runs the short te
 	@$(MAKE) --no-print-directory sim-short SEEDS=0..200 CLUSTERS=0..5
 	$(simulated)
 	cargo test $(simulator_options) --test core_simulation
-judge-ci: ## plays the saved cases and a few generated programs in all languages (Node.js 20.19)
+judge-ci: ## plays the saved cases and a few generated programs in all languages (Node.js 26)
 	@scripts/setup $(python)
 	$(ready)
 	$(program) --bin jepsen-judge
@@ -341,7 +331,7 @@ judge: ## plays 110,000 generated programs with an optimized build (SEED=1, SEED
 	$(ready)
 	cargo build --profile harness -p holdfast-judge -p holdfast --features holdfast/host --bin jepsen-judge --bin holdfast-host
 	PROGRAMS="$${CARGO_TARGET_DIR:-target}/harness" JOBS=$(processors) scripts/test/judge $(or $(SEED),1) $(or $(SEEDS),100000 5000 5000)
-test-guest-faults: ## briefly tests workers in Python and TypeScript under faults (Node.js 20.19)
+test-guest-faults: ## briefly tests workers in Python and TypeScript under faults (Node.js 26)
 	@scripts/setup /proc $(python_with_venv)
 	$(ready)
 	$(harness)
@@ -352,7 +342,7 @@ python-faults: ## tests workers in Python under faults, for about ten minutes
 	$(ready)
 	$(harness)
 	PROGRAMS="$(programs)" SEED=$(or $(SEED),42) scripts/test/python-faults
-typescript-faults: ## tests workers in TypeScript under faults, for about ten minutes (Node.js 20.19)
+typescript-faults: ## tests workers in TypeScript under faults, for about ten minutes (Node.js 26)
 	@$(ready)
 	$(harness)
 	FAULTS=long SEED=$(or $(SEED),42) scripts/test/typescript test/faults/under-faults.ts
@@ -440,3 +430,5 @@ released: test-releases
 rules: kubernetes-alerts
 selftest: test-planted-bugs
 shipped: check-no-failpoints
+test-newest-node: test-typescript test-typescript-examples
+test-node-versions: test-typescript test-npm test-typescript-examples

@@ -7,7 +7,7 @@ import { build, transform } from "esbuild";
 const outdir = resolve(process.argv[2] ?? join(import.meta.dirname, "dist"));
 const manifest = JSON.parse(readFileSync(join(import.meta.dirname, "package.json"), "utf8"));
 const sourceOf = (built) => `src/${basename(built, ".js")}.ts`;
-const common = { absWorkingDir: import.meta.dirname, bundle: true, platform: "node", target: "node20", write: false };
+const common = { absWorkingDir: import.meta.dirname, bundle: true, platform: "node", target: "node26", write: false };
 
 // The thread is started from a string, so that the bundler of a program has no file to find.
 const thread = await build({ ...common, entryPoints: ["src/thread/main.ts"], format: "cjs" });

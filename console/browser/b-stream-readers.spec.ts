@@ -101,7 +101,7 @@ test('the client of Durable Streams catches up with a stream that has ended', SH
   await finishStory('over', pieces);
   const batches: Batch[] = [];
   // Without `live`, the client reads one answer, and leaves the next ones to its caller.
-  for (let [offset, isClosed] = ['-1', false]; !isClosed; ) {
+  for (let [offset, isClosed] = ['-1', false]; !isClosed;) {
     const response = await readWithClient('over', false, offset);
     batches.push(...(await response.json()));
     [offset, isClosed] = [response.offset, response.streamClosed];

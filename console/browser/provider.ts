@@ -85,7 +85,7 @@ export class TestProvider {
     return {
       clients: [{ client_id: CLIENT.id, client_secret: CLIENT.secret, redirect_uris: [this.redirectUri] }],
       jwks: { keys: [{ ...privateKey.export({ format: 'jwk' }), kid }] },
-      pkce: { methods: ['S256'], required: () => true },
+      pkce: { required: () => true },
       claims: { email: ['email', 'email_verified'], profile: ['groups'] },
       conformIdTokenClaims: false, // The ID token has all claims, as with most providers.
       cookies: { keys: ['key of the tests'] },

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from .install import ROOT, newest_node
+from .install import ROOT
 from .loads import Kind, Load
 from .node_callers import call_counters
 from .processes import NODES, Command, Conditions, Failure, Processes, http, new_processes
@@ -55,7 +55,7 @@ class Holdfast:
             )
 
     def measure_typescript(self, load: Load, partitions: int, project: Path) -> Measurement:
-        worker = [newest_node(), str(project / ("bench.ts" if load.kind is Kind.STEPS else "worker.ts"))]
+        worker = ["node", str(project / ("bench.ts" if load.kind is Kind.STEPS else "worker.ts"))]
         if load.kind is not Kind.COUNTER:
             return self.measure(load, partitions, shlex.join(worker))
         with self._cluster(partitions) as processes:

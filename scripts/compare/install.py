@@ -51,11 +51,6 @@ def holdfast_project(sources: Path, parent: Path) -> Path:
     return project
 
 
-@cache
-def newest_node() -> str:
-    return call("scripts/tools/with-node", "newest", "node", "--print", "process.execPath")
-
-
 def restate_packages() -> Path:
     """Returns a folder with Restate's packages from npm, and with the service that imports them."""
     home = CACHE / "restate"

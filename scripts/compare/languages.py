@@ -63,15 +63,14 @@ def rust(selection: Selection) -> Comparison:
 
 
 def typescript(selection: Selection) -> Comparison:
-    node = install.newest_node()
-    comparison = Comparison(versions=[f"Node.js {call(node, '--version')}"])
+    comparison = Comparison(versions=[f"Node.js {call('node', '--version')}"])
     for build in selection.builds:
         project = install.holdfast_project(build.sources, selection.conditions.folder)
         measure = partial(build.measure_typescript, project=project)
         comparison.sides.append(Side(build.name, measure, selection.partitions))
     if "restate" in selection.peers:
         packages = install.restate_packages()
-        restate = install_restate(selection.conditions, [node, packages / "service.ts"])
+        restate = install_restate(selection.conditions, ["node", packages / "service.ts"])
         sdk = json.loads((packages / "package.json").read_text())["dependencies"]["@restatedev/restate-sdk"]
         comparison.sides.append(Side("Restate", restate.measure_typescript, selection.restate_partitions))
         comparison.versions += [call(restate.server, "--version"), f"restate-sdk {sdk}"]

@@ -2,12 +2,11 @@
 
 from pathlib import Path
 
-from .install import newest_node
 from .loads import Load
 from .processes import Conditions, Processes
 from .turns import Measurement
 
 
 def call_counters(processes: Processes, program: Path, load: Load, conditions: Conditions) -> Measurement:
-    command = [newest_node(), program, load.size, load.callers, conditions.warm_up_secs, conditions.secs]
+    command = ["node", program, load.size, load.callers, conditions.warm_up_secs, conditions.secs]
     return Measurement.parse(processes.run(command).stdout)

@@ -30,7 +30,6 @@ prepare_pgo() {
     PGO=yes
     scripts/setup python-3.11
     scripts/tools/node-modules typescript
-    scripts/tools/with-node newest true
   else
     missing="llvm-profdata of LLVM $major is missing; run \`rustup component add llvm-tools\`, or install llvm-$major on Debian"
     [ "$PGO" = auto ] || fail "$missing"

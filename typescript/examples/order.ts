@@ -2,7 +2,6 @@
 
 import { Fail, Found, probe, serve, signal, step, Throttled, undo, view, WaitTimedOut, workflow } from "holdfast";
 import { z } from "zod";
-import { isMain } from "./is-main.ts";
 
 export interface Order {
   id: string;
@@ -95,4 +94,4 @@ export const code = {
   steps: [fetchOrder, charge, findCharge, refund, reserve, release, notify],
 };
 
-if (isMain(import.meta)) await serve({ queue: "orders", capacity: 64, ...code });
+if (import.meta.main) await serve({ queue: "orders", capacity: 64, ...code });

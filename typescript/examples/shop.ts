@@ -4,7 +4,6 @@
 // and waits for its end. Kill the worker while it is running, and start it again.
 
 import { Client, Fail, serve, signal, step, undo, view, WaitTimedOut, workflow, yesOrNo } from "holdfast";
-import { isMain } from "./is-main.ts";
 
 export interface Order {
   id: string;
@@ -68,7 +67,7 @@ async function submit(id: string): Promise<void> {
   console.log(`${receipt.number}, last stage: ${await run.view(stage)}`);
 }
 
-if (isMain(import.meta)) {
+if (import.meta.main) {
   const id = process.argv[2];
   if (id) await submit(id);
   else await serve({ queue: "purchases", ...shop }); // until SIGTERM or Ctrl-C

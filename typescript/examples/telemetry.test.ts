@@ -3,15 +3,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SpanStatusCode } from "@opentelemetry/api";
-import { InMemorySpanExporter, SimpleSpanProcessor } from "@opentelemetry/sdk-trace-base";
-import * as Sentry from "@sentry/node-core/light";
+import { InMemorySpanExporter, SimpleSpanProcessor } from "@opentelemetry/sdk-trace";
+import * as Sentry from "@sentry/node";
 import { setLogger } from "holdfast";
 import { testCluster } from "holdfast/testing";
 import { askSupplier, logToSentry, observe, quote, startTracing } from "./telemetry.ts";
 
 test("each attempt is a span in the trace of its run, and Sentry gets its error", async (t) => {
   const spans = new InMemorySpanExporter();
-  const provider = startTracing(new SimpleSpanProcessor(spans));
+  const provider = startTracing(new SimpleSpanProcessor({ exporter: spans }));
   const events: Sentry.ErrorEvent[] = [];
   Sentry.init({
     dsn: "http://test@127.0.0.1/1",

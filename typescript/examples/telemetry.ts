@@ -5,14 +5,13 @@ import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-ho
 import { W3CTraceContextPropagator } from "@opentelemetry/core";
 import {
   AlwaysOnSampler,
-  BasicTracerProvider,
   BatchSpanProcessor,
   ConsoleSpanExporter,
   type SpanProcessor,
-} from "@opentelemetry/sdk-trace-base";
-import * as Sentry from "@sentry/node-core/light";
+  TracerProvider,
+} from "@opentelemetry/sdk-trace";
+import * as Sentry from "@sentry/node";
 import { type AttemptHook, type Logger, serve, setLogger, step, workflow } from "holdfast";
-import { isMain } from "./is-main.ts";
 
 const tracer = trace.getTracer("shop");
 
@@ -49,17 +48,17 @@ export const quote = workflow("quote", async (cx, product: string) => {
   return await cx.step(askSupplier, product);
 });
 
-export function startTracing(processor: SpanProcessor): BasicTracerProvider {
+export function startTracing(processor: SpanProcessor): TracerProvider {
   // A run without a caller's trace counts as sampled only if the worker exports spans too.
-  const provider = new BasicTracerProvider({ sampler: new AlwaysOnSampler(), spanProcessors: [processor] });
+  const provider = new TracerProvider({ sampler: new AlwaysOnSampler(), spanProcessors: [processor] });
   trace.setGlobalTracerProvider(provider);
   context.setGlobalContextManager(new AsyncLocalStorageContextManager());
   propagation.setGlobalPropagator(new W3CTraceContextPropagator());
   return provider;
 }
 
-if (isMain(import.meta)) {
-  const provider = startTracing(new BatchSpanProcessor(new ConsoleSpanExporter()));
+if (import.meta.main) {
+  const provider = startTracing(new BatchSpanProcessor({ exporter: new ConsoleSpanExporter() }));
   Sentry.init(); // reads SENTRY_DSN
   setLogger(logToSentry);
   await serve({ queue: "quotes", workflows: [quote], steps: [askSupplier], aroundAttempt: observe });

@@ -7,9 +7,7 @@ export type DurationUnit =
 
 /** A time span: a number of milliseconds, or a string such as `"500ms"`, `"30s"`, `"1h30m"` or `"3 days"`. */
 export type Duration =
-  | number
-  | `${number}${"" | " "}${DurationUnit}`
-  | `${number}${"w" | "d" | "h" | "m" | "s"}${string}${DurationUnit}`;
+  number | `${number}${"" | " "}${DurationUnit}` | `${number}${"w" | "d" | "h" | "m" | "s"}${string}${DurationUnit}`;
 
 const UNITS: [names: RegExp, ms: number][] = [
   [/^(ms|milliseconds?)$/, 1],

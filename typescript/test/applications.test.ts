@@ -16,7 +16,7 @@ const node = await TestNode.start({ after });
 const WORKER = new URL("applications/worker.js", import.meta.url);
 
 async function serve(t: TestContext, queue: string, runs: number, input: unknown = "") {
-  // The second flag is the default of Node.js 24 on a large machine.
+  // The second flag is the default of Node.js on a large machine.
   const flags = ["--max-old-space-size=192", "--max-semi-space-size=64"];
   const worker = new Program(t, WORKER, { args: [queue, `${node.folder}/${queue}`], env: node.env, flags });
   await worker.printed(/connected to/);

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { EventEmitter, once } from "node:events";
 import { test } from "node:test";
-import * as Sentry from "@sentry/node-core/light";
+import * as Sentry from "@sentry/node";
 import { Client, request, step, TryAgain } from "holdfast";
 import { SharedCluster } from "./support/shared-cluster.ts";
 
@@ -41,7 +41,7 @@ test("a span of Sentry around cx.run is active in its function", async () => {
   Sentry.init({ defaultIntegrations: false, tracesSampleRate: 1 });
   const look = () => {
     const span = Sentry.getActiveSpan();
-    return span ? Sentry.spanToJSON(span).description : "none";
+    return span ? Sentry.spanToJSON(span).name : "none";
   };
   const output = await cluster.outputOf((cx) => Sentry.startSpan({ name: "checkout" }, () => cx.run("look", look)));
   assert.equal(output, "checkout");

@@ -9,7 +9,6 @@ import type { Run } from "holdfast";
 import { replay } from "holdfast/testing";
 import { changed, firstBuild, go, order, secondBuild, steps, withClock, withDice } from "./deploy/order.ts";
 import { TestNode, until } from "./support/cluster.ts";
-import { NODE_FLAGS } from "./support/program.ts";
 import { startPython } from "./support/python.ts";
 
 const ORDER = fileURLToPath(new URL("deploy/order.ts", import.meta.url));
@@ -67,7 +66,7 @@ test("changed code is checked against a run that an earlier build has begun", as
   });
 
   await t.test("the command replay does the same with a program that it starts and ends", async () => {
-    const worker = [process.execPath, ...NODE_FLAGS, WORKER].map((word) => `'${word}'`).join(" ");
+    const worker = [process.execPath, WORKER].map((word) => `'${word}'`).join(" ");
     const command = ["replay", "--worker", worker, file, "-o", "json"];
     await node.command(command);
     await assertCommandRefuses(node.command([...command, "--as", "v3"]), 3, "step check");

@@ -29,6 +29,13 @@ for (const minify of [false, true]) {
   });
 }
 
+test("a program that tsx loads may log in a workflow, and an awaited timer is found", async (t) => {
+  const flags = ["--import", import.meta.resolve("tsx")];
+  const lines = await new Program(t, join(root, "test/tools/bundled.ts"), { flags }).succeeded();
+  assert.match(lines, /"logs: 42"/);
+  assert.match(lines, /"waits: quarantined.*timer/);
+});
+
 test("the test kit works in Jest, with several files in one process", async (t) => {
   // Jest transforms no installed package, but here the package is not in node_modules.
   const config = { roots: ["test/tools"], testRegex: "jest.cjs$", transform: {}, testTimeout: 60_000 };
@@ -39,8 +46,9 @@ test("the test kit works in Jest, with several files in one process", async (t) 
   assert.doesNotMatch(program.output, /soft deleted/);
 });
 
-test("import and require load the same copy of the package", async (t) => {
-  await new Program(t, join(root, "test/tools/both-ways.mjs")).succeeded();
+test("import and require load the same copy of the package", () => {
+  assert.equal(require("holdfast").Client, imported.Client);
+  assert.equal(require("holdfast/testing").testCluster, testCluster);
 });
 
 test("the copy in CommonJS shares its state and its errors with the ES module", async (t) => {

@@ -394,13 +394,13 @@ fn the_tutorial_prints_the_same_with_the_worker_in_rust() {
 }
 
 #[test]
-#[ignore = "needs Node.js 22.18: make test-node-versions"]
+#[ignore = "needs Node.js: make test-typescript-examples"]
 fn the_quickstart_prints_the_same_with_the_worker_in_typescript() {
     check_quickstart(&in_typescript(&read_page("start/quickstart.md"), "hello"));
 }
 
 #[test]
-#[ignore = "needs Node.js 22.18: make test-node-versions"]
+#[ignore = "needs Node.js: make test-typescript-examples"]
 fn the_tutorial_prints_the_same_with_the_worker_in_typescript() {
     let page = in_typescript(&read_page("start/tutorial.md"), "order");
     Setup::new().check("tutorial", &parse_page(&page));

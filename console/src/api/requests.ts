@@ -36,7 +36,7 @@ export async function followRequest(
 ) {
   const params = { id: sent.run_id, key: sent.id, wait: `${LONG_POLL_SECONDS}s` };
   const path = pathWith('/runs/{id}/replies/{key}', params);
-  for (let status = sent; isPending(status) && !signal.aborted; ) {
+  for (let status = sent; isPending(status) && !signal.aborted;) {
     try {
       const current = await statusFrom(send('get', path, {}, signal));
       status = current;

@@ -25,7 +25,7 @@ NODE_ENDPOINTS = ",".join(f"{address}:7100" for address in NODES.values())
 NEXT_TO_NODES = ["ip", "netns", "exec", "cluster", "env", f"HOLDFAST_ENDPOINTS={NODE_ENDPOINTS}"]
 WORKERS = {
     "python": [sys.executable, f"{ROOT}/deploy/nginx/tests/ledger_worker.py"],
-    "typescript": ["env", "-C", f"{ROOT}/typescript", "node", "--import", "tsx", "test/faults/ledger-worker.ts"],
+    "typescript": ["env", "-C", f"{ROOT}/typescript", "node", "test/faults/ledger-worker.ts"],
 }
 PATIENCE_S = 60
 

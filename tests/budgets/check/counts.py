@@ -32,7 +32,7 @@ def of_python() -> Totals:
 
 
 def of_typescript() -> Totals:
-    return _of_guest("typescript", ["node", "--import", "tsx", "test/budgets/loads.ts"], ROOT / "typescript")
+    return _of_guest("typescript", ["node", "test/budgets/loads.ts"], ROOT / "typescript")
 
 
 def _of_guest(language: str, command: list[str], cwd: Path) -> Totals:

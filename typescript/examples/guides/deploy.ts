@@ -2,7 +2,6 @@
 
 import { serve, step, workflow } from "holdfast";
 import { z } from "zod";
-import { isMain } from "../is-main.ts";
 
 export const charge = step("charge", (id: string) => `receipt-${id}`);
 export const reserve = step("reserve", (_id: string) => {});
@@ -50,4 +49,4 @@ export const purchaseV2 = workflow("purchase", { version: 2, input: Purchase }, 
   return await cx.step(pay, purchase);
 });
 
-if (isMain(import.meta)) await main();
+if (import.meta.main) await main();

@@ -2,7 +2,6 @@
 
 import { type Client, entity, Fail, RequestPending, RequestRefused, serve, step, undo, workflow } from "holdfast";
 import { z } from "zod";
-import { isMain } from "../is-main.ts";
 
 /** Stands for a bank, which makes one payment for each idempotency key. */
 export const paid = new Map<string, number>();
@@ -127,7 +126,7 @@ export const card = entity("card", {
   },
 });
 
-if (isMain(import.meta)) {
+if (import.meta.main) {
   await serve({
     queue: "accounts",
     workflows: [account, transfer, collectFee],

@@ -1,7 +1,6 @@
 // The examples of docs/workflows/limits.md: limits, serial keys and priorities.
 
 import { type Client, type Limit, type Run, serve, step, Throttled, workflow } from "holdfast";
-import { isMain } from "../is-main.ts";
 
 /** Stands for a service behind HTTP. It refuses its next `refusals` requests, because it is busy. */
 export const crm = {
@@ -80,4 +79,4 @@ export function syncInBackground(client: Client, customers: string[]): Promise<R
   return client.start(syncCustomers, "sync-1", customers, { priority: -10 }); // all other work comes first
 }
 
-if (isMain(import.meta)) await main();
+if (import.meta.main) await main();

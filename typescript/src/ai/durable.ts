@@ -10,7 +10,6 @@ import {
   wrapLanguageModel,
 } from "ai";
 import { type Cx, Fail } from "../index.ts";
-import { deferred } from "../promises.ts";
 import { approvalsAsWaits } from "./approvals.ts";
 import { downloadsAsSteps } from "./downloads.ts";
 import { askInStep } from "./model.ts";
@@ -63,7 +62,7 @@ export async function durable<Tools extends ToolSet, Result>(
   generate: (settings: Settings<Tools>) => PromiseLike<Result>,
 ): Promise<Result> {
   // streamText hides the errors of a model, so this one is also thrown past it.
-  const misuse = deferred<never>();
+  const misuse = Promise.withResolvers<never>();
   const settings = settingsOf(cx, agent as Agent, () => {
     misuse.reject(new TypeError("a workflow cannot use streamText; use generateText and the option tokens"));
     return misuse.promise;

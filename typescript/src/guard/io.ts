@@ -44,9 +44,8 @@ export function checkIo(): Check {
     refusingSwap("fetch", "the network (fetch)"),
   ];
   // The hook sees what no wrapper does, such as `AbortSignal.timeout`, but it cannot prevent it.
-  // Hooks for promises are slow to switch on and off, and newer versions of Node can do without them.
-  const options = { init: onResource, trackPromises: false };
-  const hook = createHook(options);
+  // Hooks for promises are slow to switch on and off.
+  const hook = createHook({ init: onResource, trackPromises: false });
   return {
     enter() {
       for (const swap of swaps) swap.apply(globalThis);

@@ -5,7 +5,6 @@
 import type { Stream } from "../definitions/names.ts";
 import { Fail, Stopped } from "../errors.ts";
 import type * as wire from "../host/wire.ts";
-import { type Deferred, deferred } from "../promises.ts";
 import { describe } from "../source-lines.ts";
 import { BadValue, encode } from "../values/index.ts";
 
@@ -24,7 +23,7 @@ export class Emitter {
   #queue: Pieces[] = [];
   #unsentBytes = 0;
   #sending: Promise<void> | undefined;
-  #room: Deferred<void> | undefined;
+  #room: PromiseWithResolvers<void> | undefined;
   #error: unknown;
   #isClosed = false;
 
@@ -50,7 +49,7 @@ export class Emitter {
     this.#enqueue(stream.name, text, bytes);
     this.#sending ??= this.#sendAll();
     if (this.#unsentBytes < UNSENT_BYTES_MAX) return;
-    this.#room ??= deferred();
+    this.#room ??= Promise.withResolvers();
     await this.#room.promise;
   }
 

@@ -7,7 +7,7 @@ import { type Duration, ms } from "../duration.ts";
 import { Fail, HostError, Stopped } from "../errors.ts";
 import type { Pipe } from "../host/pipe.ts";
 import type * as wire from "../host/wire.ts";
-import { type Deferred, deferred, handled } from "../promises.ts";
+import { handled } from "../promises.ts";
 import { clearTimeout, monotonicMs, setTimeout } from "../real.ts";
 import { BadValue, decode, decodeInput, encode, type Schema } from "../values/index.ts";
 import type { Attempt } from "./attempt.ts";
@@ -51,7 +51,7 @@ export class RunningAttempt implements Attempt {
   #leaseEndMs = 0;
   #isStopped = false;
   #isShuttingDown = false;
-  #shutdown: Deferred<void> | undefined;
+  #shutdown: PromiseWithResolvers<void> | undefined;
   #controller: AbortController | undefined;
   #emitter: Emitter | undefined;
   /** The heartbeats and saves that the host has not answered. They are never rejected. */
@@ -146,7 +146,7 @@ export class RunningAttempt implements Attempt {
   };
 
   readonly waitForShutdown = (): Promise<void> => {
-    this.#shutdown ??= deferred();
+    this.#shutdown ??= Promise.withResolvers();
     if (this.#isStopped) this.#shutdown.reject(new Stopped());
     if (this.#isShuttingDown) this.#shutdown.resolve();
     return handled(this.#shutdown.promise);

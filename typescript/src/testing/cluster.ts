@@ -20,8 +20,7 @@ import { Replacements } from "./replacements.ts";
 
 /** The context that `node:test` or vitest passes to a test. */
 export type TestContext =
-  | { after(callback: () => Promise<void>): unknown }
-  | { onTestFinished(callback: () => Promise<void>): unknown };
+  { after(callback: () => Promise<void>): unknown } | { onTestFinished(callback: () => Promise<void>): unknown };
 
 /** The options of {@link testCluster} and {@link crashEverywhere}. */
 export interface TestClusterOptions {

@@ -6,7 +6,6 @@ import type { HostProgram } from "../host/find.ts";
 import type { Transport } from "../host/process.ts";
 import type { Frame } from "../host/protocol.ts";
 import type * as wire from "../host/wire.ts";
-import { deferred } from "../promises.ts";
 import { realGlobal, setImmediate } from "../real.ts";
 import type { RunningAttempt } from "../step/running-attempt.ts";
 import { createInspection, endInspection } from "./inspection.ts";
@@ -55,7 +54,7 @@ export class WatchdogThread {
   readonly #placesOfSteps = new Map<number, string>();
   readonly #freeRecords: WorkRecord[] = [];
   readonly #turn: WorkRecord;
-  readonly #connected = deferred<string | undefined>();
+  readonly #connected = Promise.withResolvers<string | undefined>();
   /** What `poll` has left to the event loop. */
   readonly #postponed: FromThread[] = [];
   #onEndOfRelay: ((how: string) => void) | undefined;

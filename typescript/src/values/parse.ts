@@ -33,7 +33,7 @@ export function parse(text: string): Parsed {
     const value: unknown = JSON.parse(text);
     const longNumbers: LongNumber[] = [];
     if (!mayHaveLongNumber(text)) return { value, longNumbers };
-    // Node 20 does not show the digits of a number to a reviver, so a second parse gets them as strings.
+    // A second parse gets the long numbers as strings, with all their digits.
     return { value: restore(value, JSON.parse(quoteLongNumbers(text)), [], longNumbers), longNumbers };
   } catch (cause) {
     throw new BadValue(cause instanceof SyntaxError ? "it is not JSON" : "it is too large or too deep", [], { cause });

@@ -12,8 +12,7 @@ export interface Schema<T = unknown> {
 
 /** What a {@link Schema} says about a value. */
 export type SchemaResult<T> =
-  | { readonly value: T; readonly issues?: undefined }
-  | { readonly issues: readonly { readonly message: string }[] };
+  { readonly value: T; readonly issues?: undefined } | { readonly issues: readonly { readonly message: string }[] };
 
 /** An object of the protocol, such as the input of an undo. Each field is sent and read like a value of its own. */
 export interface Envelope extends Schema {

@@ -79,8 +79,7 @@ export type IfJson<T, Name extends string> = [NotJson<T>] extends [never]
 
 /** Requires the option `Name` to have a schema, unless the type is plain JSON. */
 export type JsonOrSchema<T, Name extends string> =
-  | IfJson<T, Name>
-  | { [Key in Name]: SchemaBecause<`${Name}${NotJson<T>}`> };
+  IfJson<T, Name> | { [Key in Name]: SchemaBecause<`${Name}${NotJson<T>}`> };
 
 /** Any schema. Its parameter appears in the error for a missing one. */
 export interface SchemaBecause<_Why> extends Schema {}

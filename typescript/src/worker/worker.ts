@@ -7,7 +7,7 @@ import { ClientError } from "../client/errors.ts";
 import { ms } from "../duration.ts";
 import { HostError } from "../errors.ts";
 import { log, warnOnce } from "../log.ts";
-import { deferred, handled } from "../promises.ts";
+import { handled } from "../promises.ts";
 import { clearTimeout, monotonicMs, setTimeout } from "../real.ts";
 import { sourceLineOfCall, textOf } from "../source-lines.ts";
 import type { Supervision } from "../thread/messages.ts";
@@ -91,7 +91,7 @@ export async function serve(options: WorkerOptions): Promise<void> {
 export async function startWorker(options: WorkerOptions): Promise<Worker> {
   const place = sourceLineOfCall(startWorker);
   const worker = new SupervisedWorker(options, place, { waitsForCluster: true });
-  const tooLate = deferred<void>();
+  const tooLate = Promise.withResolvers<void>();
   const timer = setTimeout(() => {
     log.warn(`no cluster has registered the worker at ${place} yet; it goes on trying`);
     tooLate.resolve();
@@ -108,7 +108,7 @@ export async function startWorker(options: WorkerOptions): Promise<Worker> {
 
 class SupervisedWorker implements Worker {
   readonly stopped: Promise<void>;
-  readonly #registered = deferred<void>();
+  readonly #registered = Promise.withResolvers<void>();
   readonly #registry: Registry;
   readonly #build: string;
   readonly #connection: Connection;

@@ -3,7 +3,6 @@
 import { Fail, Withdrawn } from "../errors.ts";
 import { warnOnce } from "../log.ts";
 import { type BranchOptions, bound, count, refuseUnknown } from "../options.ts";
-import { deferred } from "../promises.ts";
 import type { Settled } from "./cx.ts";
 import type { WorkflowFunction } from "./function.ts";
 import { checkLoser, runningBranch } from "./outer-cx.ts";
@@ -75,7 +74,7 @@ export class Branches<T> {
           // It may decide the end before the next one begins.
           await this.#owner.idle();
         } else {
-          const ended = deferred<void>();
+          const ended = Promise.withResolvers<void>();
           this.#onEnd = ended.resolve;
           await ended.promise;
         }

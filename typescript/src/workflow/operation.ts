@@ -5,7 +5,7 @@ import type { AnyStep } from "../definitions/step.ts";
 import { ChildFailed, type Fail, StepFailed, WaitFailed, WaitTimedOut } from "../errors.ts";
 import { withDetails } from "../failures.ts";
 import type * as wire from "../host/wire.ts";
-import { deferred, never } from "../promises.ts";
+import { never } from "../promises.ts";
 import { describe, sourceLineOfCall } from "../source-lines.ts";
 import { BadValue, type Schema } from "../values/index.ts";
 import type { Operation } from "./cx.ts";
@@ -71,7 +71,7 @@ export function begin<T>(owner: WorkflowFunction, scope: Scope, at: string, crea
   if (plan?.takes && !plan.takes.alongside) refuseSecondTaker(owner, scope, at, plan.takes.names);
   if (!plan || owner.isOver) return withoutOperation(never());
 
-  const { promise, resolve, reject } = deferred<unknown>();
+  const { promise, resolve, reject } = Promise.withResolvers<unknown>();
   const op = owner.request(plan.action, at);
   // V8 is slow at spreading an object into a larger one.
   const { action, what, read, failure, takes } = plan;

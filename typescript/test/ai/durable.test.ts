@@ -8,7 +8,6 @@ import { generateText, Output, streamText, ToolLoopAgent, tool } from "ai";
 import { MockLanguageModelV4 } from "ai/test";
 import { TryAgain } from "holdfast";
 import { z } from "zod";
-import { deferred } from "../../src/promises.ts";
 import {
   call,
   FINISH,
@@ -50,7 +49,7 @@ test("dates, files and objects that look like packed values arrive as they were 
 });
 
 test("the tools of one reply run at the same time, also with a ToolLoopAgent", async (t) => {
-  const [leftHasBegun, rightHasBegun] = [deferred<string>(), deferred<string>()];
+  const [leftHasBegun, rightHasBegun] = [Promise.withResolvers<string>(), Promise.withResolvers<string>()];
   const left = tool({
     inputSchema: z.object({}),
     execute() {
@@ -149,7 +148,7 @@ test("a stream that fails or is cut off is repeated, and its reasoning is record
 });
 
 test("a cancellation aborts the request to the model", async (t) => {
-  const called = deferred<AbortSignal | undefined>();
+  const called = Promise.withResolvers<AbortSignal | undefined>();
   const model = new MockLanguageModelV4({
     doGenerate({ abortSignal }) {
       called.resolve(abortSignal);

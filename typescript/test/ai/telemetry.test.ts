@@ -3,13 +3,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { OpenTelemetry } from "@ai-sdk/otel";
-import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from "@opentelemetry/sdk-trace-base";
+import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from "@opentelemetry/sdk-trace";
 import { registerTelemetry, type Telemetry } from "ai";
 import { call, generating, say, start, toolOf } from "./support.ts";
 
 test("the tokens of each model call count once, although the run is replayed", async (t) => {
   const spans = new InMemorySpanExporter();
-  const provider = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(spans)] });
+  const provider = new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter: spans })] });
   registerTelemetry(new OpenTelemetry({ tracer: provider.getTracer("test") }) as unknown as Telemetry);
   const { run } = await start(t, { model: generating(call("look"), say("Done.")), tools: { look: toolOf(() => 1) } });
   await run.result();

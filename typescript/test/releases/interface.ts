@@ -147,9 +147,7 @@ function* factsOfMembers(
   for (const base of basesOf(node)) {
     const baseName = module.source(base).replace(/<.*/, "");
     const given =
-      base.type === "TSExpressionWithTypeArguments"
-        ? base.typeParameters
-        : (node as ClassDeclaration).superTypeParameters;
+      base.type === "TSInterfaceHeritage" ? base.typeArguments : (node as ClassDeclaration).superTypeArguments;
     yield { text: `${name} extends ${baseName}${module.source(given)}` };
     const declared = module.find(baseName);
     if (!declared) continue;
@@ -201,8 +199,7 @@ function* factsOfMember(owner: string, module: Module, node: Node): Iterable<Fac
 
 /** One fact for each way to call it: with and without optional parameters, and with each member of a union. */
 function* factsOfCall(name: string, callee: string | undefined, module: Module, node: Call): Iterable<Fact> {
-  const isSignature = node.type === "TSMethodSignature";
-  const result = module.source(isSignature ? node.typeAnnotation : node.returnType);
+  const result = module.source(node.returnType);
   function describe(call: string[]): Fact[] {
     const text = `${name}${module.source(node.typeParameters)}(${call.join(", ")})${result}`;
     // The type `this` and type predicates mean nothing outside of their declaration.
@@ -211,7 +208,7 @@ function* factsOfCall(name: string, callee: string | undefined, module: Module, 
     return [{ text, use }, ...(inferred ? [{ text, use: inferred, isInferred: true }] : [])];
   }
   let calls: string[][] = [[]];
-  for (const parameter of isSignature ? node.parameters : node.params) {
+  for (const parameter of node.params) {
     if ("optional" in parameter && parameter.optional) yield* calls.flatMap(describe);
     const prefix = /^(\.\.\.|this: )?/.exec(module.source(parameter))?.[0];
     const types = alternatives("typeAnnotation" in parameter ? parameter.typeAnnotation : parameter);

@@ -81,7 +81,8 @@ export class Module {
       }
       for (const one of statement.specifiers ?? []) {
         if (one.type === "ImportSpecifier" && one.local.name === name) return other.find(this.source(one.imported));
-        if (one.type === "ExportSpecifier" && this.source(one.exported) === name) return other.find(one.local.name);
+        if (one.type === "ExportSpecifier" && this.source(one.exported) === name)
+          return other.find(this.source(one.local));
       }
     }
     return undefined;

@@ -31,14 +31,14 @@ function parametersOf(node: Node): TSTypeParameter[] {
 }
 
 function asArguments(parameters: TSTypeParameter[]): string {
-  return parameters.length > 0 ? `<${parameters.map(({ name }) => name).join(", ")}>` : "";
+  return parameters.length > 0 ? `<${parameters.map(({ name }) => name.name).join(", ")}>` : "";
 }
 
 function bind(module: Module, node: Node, sample: Sample): string {
   const choose = (one: TSTypeParameter) =>
-    module.source(one.constraint) || sample(one.name, module.source(one.default));
+    module.source(one.constraint) || sample(one.name.name, module.source(one.default));
   return parametersOf(node)
-    .map((one) => `type ${one.name} = ${choose(one)};`)
+    .map((one) => `type ${one.name.name} = ${choose(one)};`)
     .join(" ");
 }
 
@@ -51,7 +51,8 @@ export function inType(name: string, module: Module, node: Node, use: Use): Use 
 /** Puts the use of an inherited member into the scope of the base, which gets these type arguments. */
 export function inBase(given: string[], module: Module, node: Node, use: Use): Use {
   const bound = parametersOf(node).map(
-    (one, index) => `type ${one.name} = ${index < given.length ? `OfBase[${index}]` : module.source(one.default)};`,
+    (one, index) =>
+      `type ${one.name.name} = ${index < given.length ? `OfBase[${index}]` : module.source(one.default)};`,
   );
   return (sample) => `type OfBase = [${given.join(", ")}]; { ${bound.join(" ")} { ${use(sample)} } }`;
 }
@@ -61,7 +62,7 @@ export function useOfTypeParameters(name: string, module: Module, node: Node): U
   const parameters = parametersOf(node);
   const shortest = name + asArguments(parameters.filter((one) => !one.default));
   const defaults = parameters.flatMap((one) =>
-    one.default ? `type ${one.name} = ${module.source(one.default)};` : [],
+    one.default ? `type ${one.name.name} = ${module.source(one.default)};` : [],
   );
   return () => `${defaults.join(" ")} true satisfies Same<${shortest}, ${name}${asArguments(parameters)}>;`;
 }

@@ -95,10 +95,6 @@ export class TestNode {
     });
     const ended = once(server, "close");
     node.#cleanUps.push(() => server.kill("SIGKILL") && ended);
-    // Node 20 runs the hook `after` of a file only once nothing holds the process.
-    server.unref();
-    (server.stderr as unknown as { unref(): void }).unref();
-    node.#cleanUps.push(() => server.ref());
     await Promise.race([ended, until(() => existsSync(ready) || server.exitCode !== null)]);
     if (!existsSync(ready)) throw new Error(`the node has not started:\n${log}`);
     return node;

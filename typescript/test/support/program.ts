@@ -7,10 +7,6 @@ import { fileURLToPath } from "node:url";
 
 const WAIT_MS_MAX = 60_000;
 
-/** The flags with which this version of Node executes TypeScript. */
-export const NODE_FLAGS =
-  "typescript" in process.features && process.features.typescript ? [] : ["--import", import.meta.resolve("tsx")];
-
 export interface ProgramOptions {
   args?: string[];
   /** Variables in addition to those of the test. */
@@ -34,7 +30,7 @@ export class Program {
   constructor(test: { after(cleanUp: () => unknown): void }, file: string | URL, options: ProgramOptions = {}) {
     const { args = [], env, cwd, flags = [] } = options;
     const path = file instanceof URL ? fileURLToPath(file) : file;
-    this.child = spawn(process.execPath, [...(path.endsWith(".ts") ? NODE_FLAGS : []), ...flags, path, ...args], {
+    this.child = spawn(process.execPath, [...flags, path, ...args], {
       cwd,
       // With this variable, a program that uses node:test would report to the runner of this test.
       env: { ...process.env, NODE_TEST_CONTEXT: undefined, ...env },

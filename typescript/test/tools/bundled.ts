@@ -1,4 +1,4 @@
-// A program that `tools.test.ts` joins with its logger in one file.
+// A program that `tools.test.ts` joins with its logger in one file, or loads with tsx.
 
 import { workflow } from "holdfast";
 import { testCluster } from "holdfast/testing";

@@ -3,10 +3,7 @@
 //! The program is `cli/templates/typescript`, which `scripts/try/npm` tests. Holdfast is not in the registry of npm,
 //! where its name may belong to another project, so the project gets a copy of the tarball.
 
-use std::{
-    path::PathBuf,
-    process::{Command, Stdio},
-};
+use std::path::PathBuf;
 
 use super::{NAME_BYTES_MAX, Project, is_plain_name, tarball};
 use crate::output::Failure;
@@ -30,23 +27,15 @@ const SETTINGS: &str = include_str!("../../../templates/typescript/tsconfig.json
 const IGNORED: &str = "node_modules/\n";
 const TAKEN_NAMES: [&str; 2] = ["holdfast", "node_modules"];
 
-/// How the scripts of a project execute TypeScript.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Runner {
-    Node,
-    Tsx,
-}
-
 pub fn project(name: &str, tarball: Option<PathBuf>) -> Result<Project, Failure> {
     let package = package_name(name)?;
     let tarball = tarball.map_or_else(tarball::of_this_binary, |path| tarball::named(&path))?;
     let copy = format!("vendor/holdfast-{}.tgz", tarball.version);
-    let runner = Runner::of_this_machine();
     // As in Rust, the names of the workflow and the queue begin with that of the project.
     let rename = |text: &str| text.replace("greeter-", &format!("{name}-"));
     let mut files = Vec::from(SOURCES.map(|(file, text)| (file.into(), rename(text))));
     files.extend([
-        ("package.json".into(), manifest(&package, &copy, runner)),
+        ("package.json".into(), manifest(&package, &copy)),
         ("tsconfig.json".into(), SETTINGS.to_owned()),
         (".gitignore".into(), IGNORED.to_owned()),
     ]);
@@ -54,38 +43,15 @@ pub fn project(name: &str, tarball: Option<PathBuf>) -> Result<Project, Failure>
         files,
         dependency: format!("which depends on {name}/{copy}"),
         copies: vec![(copy.into(), tarball.path)],
-        warning: (runner == Runner::Tsx).then(|| {
-            format!(
-                "this Node.js cannot execute TypeScript, so the scripts in {name}/package.json use tsx; Node.js 22.18 and newer do not need it"
-            )
-        }),
+        warning: None,
         next_steps: next_steps(name),
     })
 }
 
-impl Runner {
-    /// A machine without Node.js is expected to get a current one.
-    fn of_this_machine() -> Self {
-        let mut node = Command::new("node");
-        node.args(["--print", "process.features.typescript ? 'yes' : 'no'"]);
-        match node.stderr(Stdio::null()).output() {
-            Ok(answer) if answer.stdout.starts_with(b"no") => Self::Tsx,
-            Ok(_) | Err(_) => Self::Node,
-        }
-    }
-}
-
-fn manifest(package: &str, tarball: &str, runner: Runner) -> String {
-    let (oldest_node, node, loader) = match runner {
-        Runner::Node => ("22.18", "node", ""),
-        Runner::Tsx => ("20.19", "node --import tsx", "\n    \"tsx\": \"4.23.16\","),
-    };
+fn manifest(package: &str, tarball: &str) -> String {
     MANIFEST
         .replace("@NAME@", package)
         .replace("@TARBALL@", tarball)
-        .replace("@OLDEST_NODE@", oldest_node)
-        .replace("@NODE@", node)
-        .replace("@LOADER@", loader)
 }
 
 /// No command changes the folder, so each works in any terminal. None uses `npx`, which asks the registry for a

@@ -2,15 +2,7 @@
 import type { OpenStatus, Status } from '../../api/types';
 
 export type IconName =
-  | 'check'
-  | 'play'
-  | 'play-outline'
-  | 'hourglass'
-  | 'pause'
-  | 'alert'
-  | 'cross'
-  | 'rewind'
-  | 'retry';
+  'check' | 'play' | 'play-outline' | 'hourglass' | 'pause' | 'alert' | 'cross' | 'rewind' | 'retry';
 /** `attention` means that a person has to act. `retrying` means that something fails, but may heal by itself. */
 export type Tone = 'success' | 'active' | 'neutral' | 'attention' | 'retrying' | 'error';
 
