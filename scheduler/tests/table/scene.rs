@@ -153,7 +153,9 @@ impl Scene {
                     let counts = step.map_or(String::new(), |step| attempts_of(&step.attempts));
                     let held = step.is_some_and(|step| step.admitted);
                     let place = if held { ", holds its limit" } else { "" };
-                    write!(line, "; {} {}{counts}{place}", open.name, open.state).unwrap();
+                    // This tells a step from its probe.
+                    let name = step.map_or(open.name.as_str(), |step| step.handler_name().as_str());
+                    write!(line, "; {name} {}{counts}{place}", open.state).unwrap();
                 }
                 for undo in &run.undos {
                     let counts = undo.attempts.as_ref().map_or(String::new(), attempts_of);
