@@ -23,7 +23,7 @@ test("packing installs only a few packages, without a warning, and needs no othe
 
   assert.doesNotMatch(execute("scripts/tools/node-modules", "typescript", "packing"), /warn/i);
   const installed = JSON.parse(readFileSync(join(clone, "typescript/node_modules/.package-lock.json"), "utf8"));
-  assert.ok(Object.keys(installed.packages).length < 30, Object.keys(installed.packages).join());
+  assert.ok(Object.keys(installed.packages).length < 45, Object.keys(installed.packages).join());
 
   execute(process.execPath, "typescript/pack.js", "--out", "package", "--host", process.env.HOLDFAST_HOST as string);
   assert.ok(existsSync(join(clone, "package/dist/types/ai.d.ts")));

@@ -29,11 +29,11 @@ for (const minify of [false, true]) {
   });
 }
 
-test("a program that tsx loads may log in a workflow, and an awaited timer is found", async (t) => {
+test("in a program that tsx loads, a logger writes in a workflow, and a timer is found in its line", async (t) => {
   const flags = ["--import", import.meta.resolve("tsx")];
   const lines = await new Program(t, join(root, "test/tools/bundled.ts"), { flags }).succeeded();
-  assert.match(lines, /"logs: 42"/);
-  assert.match(lines, /"waits: quarantined.*timer/);
+  assert.match(lines, /"in the workflow"/);
+  assert.match(lines, /"waits: quarantined.*bundled\.ts:16 it uses a timer/);
 });
 
 test("the test kit works in Jest, with several files in one process", async (t) => {

@@ -288,8 +288,8 @@ mod tests {
         let (spaced, accented) = (["order 17"; 2], ["Käse-7"; 2]);
         for [key, repeated] in [[""; 2], ["\"\""; 2], spaced, accented, ["a", "b"]] {
             let request = axum::http::Request::builder()
-                .header(IDEMPOTENCY_KEY, key)
-                .header(IDEMPOTENCY_KEY, repeated);
+                .header(IDEMPOTENCY_KEY, key.as_bytes())
+                .header(IDEMPOTENCY_KEY, repeated.as_bytes());
             let (mut parts, ()) = request.body(()).unwrap().into_parts();
             let read = IdempotencyKey::from_request_parts(&mut parts, &()).await;
             let refused = read.err().unwrap();
