@@ -266,7 +266,7 @@ test.describe('a sign-in', () => {
     provider.faults = { request: { code_challenge: 'a'.repeat(43) } };
     await company.tryToSignIn(page, 'ada', '/limits');
     await expectRefusal(page, /has refused.*invalid_grant/);
-    expect(provider.lastRefusal).toBe('PKCE verification failed');
+    expect(provider.lastRefusal).toBe('code_verifier does not match code_challenge');
     provider.faults = {};
     await button(page, 'Sign in with Example').click();
     await expectSignedIn(page, 'ada@example.com');
