@@ -5,7 +5,7 @@
 
 use std::{io, process::exit, sync::Arc};
 
-use futures::{StreamExt, future::select_all, stream::FuturesUnordered};
+use futures::{StreamExt, stream::FuturesUnordered};
 use serde::Serialize;
 use tokio::{
     io::AsyncReadExt,
@@ -19,8 +19,6 @@ use super::{
 };
 
 const SECRET_BYTES: usize = 32;
-/// The size of `sun_path`.
-const ABSTRACT_ADDRESS_BYTES: usize = 108;
 
 #[derive(Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
@@ -32,20 +30,14 @@ pub(super) struct WatchdogChannel {
 }
 
 struct Listener {
-    sockets: Vec<UnixListener>,
+    socket: UnixListener,
     channel: WatchdogChannel,
 }
 
 impl Listener {
     fn bind(address: String) -> io::Result<Self> {
-        let mut sockets = vec![UnixListener::bind(&address)?];
-        // Node.js 20 fills an abstract name with zeros, which makes it another name. Bun refuses one that is full.
-        if address.starts_with('\0') {
-            let zeros = "\0".repeat(ABSTRACT_ADDRESS_BYTES - address.len());
-            sockets.push(UnixListener::bind(format!("{address}{zeros}"))?);
-        }
         Ok(Self {
-            sockets,
+            socket: UnixListener::bind(&address)?,
             channel: WatchdogChannel {
                 address,
                 secret: format!("{:0SECRET_BYTES$x}", rand::random::<u128>()),
@@ -57,9 +49,8 @@ impl Listener {
     async fn accept(self) -> io::Result<UnixStream> {
         let mut candidates = FuturesUnordered::new();
         loop {
-            let accepts = self.sockets.iter().map(|socket| Box::pin(socket.accept()));
             tokio::select! {
-                (accepted, ..) = select_all(accepts) => candidates.push(self.admit(accepted?.0)),
+                accepted = self.socket.accept() => candidates.push(self.admit(accepted?.0)),
                 Some(admitted) = candidates.next() => {
                     if let Some(stream) = admitted {
                         return Ok(stream);
