@@ -247,7 +247,7 @@ test-npm: ## tries `make demo-typescript`, and installs its package with npm and
 	@scripts/setup python3 strip:binutils pgrep:procps
 	$(if $(TARBALL),,$(ready); $(program); scripts/try/first-project typescript)
 	scripts/try/npm $(if $(TARBALL),'$(TARBALL)',$(debug_packages)/holdfast-*.tgz)
-test-projects: ## installs the packed files into projects as people have them, and runs their tests (micromamba)
+test-projects: ## installs the packed files into projects as people have them, and runs their tests (Node.js 26; PostgreSQL or micromamba)
 	@scripts/setup $(python_with_venv) strip:binutils
 	$(ready)
 	$(program)

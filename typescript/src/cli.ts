@@ -13,7 +13,7 @@ const KEYS: readonly string[] = ["SIGINT", "SIGQUIT"];
 
 const program = findProgram();
 const args = process.argv.slice(2);
-// Since Node 22.15, the program can replace this process. Then even SIGKILL reaches it.
+// The program replaces this process, so that even SIGKILL reaches it. Deno cannot do that.
 if ("execve" in process && typeof process.execve === "function")
   process.execve(program, [program, ...args], process.env);
 else executeAsChild();
