@@ -8,6 +8,7 @@ use holdfast_proto::{
     trace::TraceOrigin,
     v1::{self, attempt_outcome::Kind},
 };
+use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 
 use super::{messages::RunKey, registry::CreateStepBody, undecodable};
@@ -126,27 +127,28 @@ pub(super) fn body_of(
 
 /// The input of the body as JSON: the input of a step, or a `Probe` or an `Undo` that describes the step in question.
 fn input_of(execute: &v1::Execute) -> Bytes {
-    #[derive(serde::Serialize)]
-    struct Question {
-        input: Box<RawValue>,
-        output: Option<Box<RawValue>>,
-        key: String,
-    }
-    let raw = |json: &Bytes| -> Box<RawValue> {
-        let text = String::from_utf8_lossy(json).into_owned();
-        RawValue::from_string(text).unwrap_or_else(|_| RawValue::NULL.to_owned())
-    };
     match execute.purpose() {
         v1::Purpose::Unspecified | v1::Purpose::Step => execute.input.clone(),
         v1::Purpose::Probe | v1::Purpose::Undo => {
-            let question = Question {
-                input: raw(&execute.input),
-                output: execute.has_output.then(|| raw(&execute.output)),
-                key: execute.key_asked.clone(),
+            let input = json_or_null(&execute.input);
+            let output = if execute.has_output {
+                json_or_null(&execute.output)
+            } else {
+                "null"
             };
-            serde_json::to_vec(&question).map_or_default(Bytes::from)
+            let key = serde_json::Value::from(execute.key_asked.as_str());
+            format!(r#"{{"input":{input},"output":{output},"key":{key}}}"#).into()
         }
     }
+}
+
+/// This does not use `RawValue`, which refuses some valid JSON from `serde_json` 1.0.157 on. A program chooses that version
+/// itself.
+fn json_or_null(payload: &[u8]) -> &str {
+    str::from_utf8(payload)
+        .ok()
+        .filter(|text| serde_json::from_str::<IgnoredAny>(text).is_ok())
+        .unwrap_or("null")
 }
 
 fn read_output_of(purpose: v1::Purpose) -> ReadOutput {
@@ -173,6 +175,8 @@ fn read_finding(output: Bytes) -> Kind {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
     use crate::names::{Probe, Undo};
 
@@ -214,6 +218,18 @@ mod tests {
             (Some(420), "hf-7-1")
         );
         assert_eq!(input_of(&execute(v1::Purpose::Step)), r#"{"cents":420}"#);
+    }
+
+    #[test]
+    fn a_probe_gets_an_input_with_the_key_that_serde_json_reserves() {
+        let input = r#"{"$serde_json::private::RawValue":"7"}"#;
+        let execute = v1::Execute {
+            input: input.into(),
+            ..execute(v1::Purpose::Probe)
+        };
+        let probe: Probe<BTreeMap<String, String>> =
+            serde_json::from_slice(&input_of(&execute)).unwrap();
+        assert_eq!(serde_json::to_string(&probe.input).unwrap(), input);
     }
 
     #[test]
