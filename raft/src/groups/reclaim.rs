@@ -127,6 +127,7 @@ struct LogFiles {
 
 impl LogFiles {
     fn check<M: Machine>(&mut self, groups: &Groups<M>) -> Result<(), StorageFault> {
+        groups.log.delete_replaced_files()?;
         let replicas = groups.replicas.borrow().clone();
         let now_ms = groups.environment.clock.wall_ms();
         for replica in &replicas {
@@ -244,6 +245,7 @@ struct StateFiles {
 
 impl StateFiles {
     fn check<M: Machine>(&mut self, groups: &Groups<M>) -> Result<(), StorageFault> {
+        groups.db.delete_replaced_files()?;
         let compacted = self.free_space(groups);
         self.blobs.check(groups, &self.room).and(compacted)
     }

@@ -4,6 +4,7 @@ mod accept;
 mod file_sizes;
 mod heap;
 mod record_files;
+mod replaced_files;
 mod same_user;
 
 use std::collections::VecDeque;
@@ -30,6 +31,7 @@ pub(crate) use ::rocksdb;
 pub(crate) use file_sizes::{allocated_bytes, data_bytes};
 pub(crate) use heap::{return_large_blocks, trim_heap};
 pub(crate) use record_files::verify_records;
+pub(crate) use replaced_files::delete_replaced_files;
 pub use same_user::is_from_this_user;
 
 use self::record_files::TornManifest;

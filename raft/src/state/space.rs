@@ -86,6 +86,11 @@ impl StateDb {
         Ok(())
     }
 
+    pub(crate) fn delete_replaced_files(&self) -> Result<(), StorageFault> {
+        let deleted = platform::delete_replaced_files(&self.rocks);
+        deleted.map_err(|cause| StorageFault::io("deleting old files of the state", cause))
+    }
+
     /// Ends a compaction that runs. Nothing can be flushed afterwards.
     pub(crate) fn cancel_compactions(&self) {
         self.rocks.cancel_all_background_work(true);

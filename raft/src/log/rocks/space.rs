@@ -117,6 +117,11 @@ impl RocksLog {
         collect_garbage("false").and(rewritten)
     }
 
+    pub(crate) fn delete_replaced_files(&self) -> Result<(), StorageFault> {
+        let deleted = platform::delete_replaced_files(&self.db);
+        deleted.map_err(|cause| StorageFault::io("deleting old files of the log", cause))
+    }
+
     /// Ends a compaction that runs. Nothing can be flushed afterwards.
     pub(crate) fn cancel_compactions(&self) {
         self.db.cancel_all_background_work(true);

@@ -4,6 +4,8 @@ mod large_rows;
 
 use std::{
     fs,
+    sync::Arc,
+    thread,
     time::{Duration, Instant},
 };
 
@@ -192,6 +194,30 @@ async fn deleted_rows_leave_all_files_of_an_idle_node() {
     node.replica(1).snapshot(TIMEOUT).await;
     cluster.propose(1, &Command::Remove(later.id)).await;
     wait_until("no file has it", || places_of(node, &later).is_empty()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_deleted_row_leaves_all_files_of_a_node_that_only_serves_reads() {
+    let mut options = keeping(100 * MIB);
+    options.log_retention.age = Duration::from_secs(1);
+    let cluster = form_single_node(1, options).await;
+    let node = cluster.node(1);
+    let row = store(&cluster, 1, 500).await;
+    node.replica(1).snapshot(TIMEOUT).await;
+    cluster.propose(1, &Command::Remove(row.id)).await;
+    node.replica(1).snapshot(TIMEOUT).await;
+
+    // The readers end with the test, also if it fails.
+    let test = Arc::new(());
+    for _ in 0..4 {
+        let (test, replica) = (Arc::downgrade(&test), node.replica(1));
+        thread::spawn(move || {
+            while test.strong_count() > 0 {
+                replica.look(|rows| rows.get(b"missing")).unwrap();
+            }
+        });
+    }
+    wait_until("no file has the row", || places_of(node, &row).is_empty()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
