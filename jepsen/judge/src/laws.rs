@@ -60,10 +60,11 @@ pub enum Exception {
     RetriedChild,
     InlineByPosition,
     UndoneBeforeFold,
+    UndoneByRepeat,
 }
 
 impl Exception {
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Announced(Announcement::DroppedWork),
         Self::Announced(Announcement::FromBeginning),
         Self::Announced(Announcement::OtherInput),
@@ -72,6 +73,7 @@ impl Exception {
         Self::RetriedChild,
         Self::InlineByPosition,
         Self::UndoneBeforeFold,
+        Self::UndoneByRepeat,
     ];
 
     /// What the manual says about it, in `docs/operate/second-tries.md` or `restart.md`.
@@ -98,6 +100,9 @@ impl Exception {
             Self::InlineByPosition => "Inline steps without an input match by position.",
             Self::UndoneBeforeFold => {
                 "The state of a restarted loop still counts the undone steps from before the fold, and the run gets a warning."
+            }
+            Self::UndoneByRepeat => {
+                "If a repeated request undoes a step with a key name, that undoes the effect of the first request too."
             }
         }
     }
@@ -222,8 +227,20 @@ impl<'a> Court<'a> {
                 Some(Exception::InlineByPosition)
             }
             Law::Kept if path.iter().any(has_restarted_fold) => Some(Exception::UndoneBeforeFold),
+            Law::Kept if self.is_undone_by_repeat(label) => Some(Exception::UndoneByRepeat),
             _ => None,
         }
+    }
+
+    /// Whether this is a refunded payment with a key name, in a request that may be handled twice.
+    fn is_undone_by_repeat(&self, label: Label) -> bool {
+        let is_named = self.case.op(label).is_some_and(|op| op.has(Flag::KeyName));
+        let mut payments = self.evidence.ledger.payments.iter();
+        let is_refunded = payments.any(|payment| payment.label == label && payment.is_refunded);
+        let request = self.unit_of(label).filter(|unit| unit.is_message());
+        is_named
+            && is_refunded
+            && request.is_some_and(|request| !self.reasons_to_repeat(request).is_empty())
     }
 
     fn ops(&self, is_wanted: impl Fn(&Op) -> bool) -> Vec<&'a Op> {
