@@ -73,7 +73,7 @@ fn had_work(test: &TestRun<'_>, group: u32, since: u64) -> bool {
     let arrival = since..deadline - WORK_TIME_NS;
     let mut ops = test.recorded.history.iter();
     let mut leases = test.leases.values();
-    ops.any(|op| arrival.contains(&op.t_inv) && brings_work(test, op, group))
+    ops.any(|op| arrival.contains(&op.t_inv) && brings_work(test, op, group, arrival.end))
         || leases.any(|lease| {
             matches!(lease.work, Work::Step { .. })
                 && lease.granted.record.group == group
@@ -83,23 +83,24 @@ fn had_work(test: &TestRun<'_>, group: u32, since: u64) -> bool {
 }
 
 /// Whether an operation is a start that the cluster did not serve, or that of a run which begins with a step.
-fn brings_work(test: &TestRun<'_>, op: &Op, group: u32) -> bool {
+fn brings_work(test: &TestRun<'_>, op: &Op, group: u32, ready_by: u64) -> bool {
     let Call::Start { run, .. } = &op.call else {
         return false;
     };
+    // A node with a fault may lose the request or hold it back, which says nothing about the group.
+    let is_node_healthy = !excuses::of_node(test, &op.node).overlaps(op.t_inv, op.t_ret);
     if !is_served(op) {
-        // The request says nothing about the group if it went to a node with a fault.
-        return !excuses::of_node(test, &op.node).overlaps(op.t_inv, op.t_ret);
+        return is_node_healthy;
     }
     let Some(position) = op.position.filter(|position| position.group == group) else {
         return false;
     };
-    let is_new = |t: u64| t >= op.t_inv;
+    let has_arrived = |t: u64| t >= op.t_inv && (is_node_healthy || t < ready_by);
     let created = test.log.entry_at(&position);
     let final_run = test.final_runs().find(|(_, other)| other.run == *run);
     let rows = final_run.into_iter().flat_map(|(_, run)| &run.journal);
     let first_intents = rows.map(|row| &row.intents).find(|all| !all.is_empty());
-    created.is_some_and(|entry| is_new(entry.applied_at))
+    created.is_some_and(|entry| has_arrived(entry.applied_at))
         && first_intents.is_some_and(|all| all.iter().any(|(_, kind, _)| kind == "step"))
 }
 

@@ -1,7 +1,8 @@
 //! Tests that a fault excuses only what it can explain, and that excused cases do not count as judged.
 
 use holdfast_jepsen::records::{
-    Answer, AppliedCommand, Call, Op, Outcome, Position, TapEvent, Verdict, Work,
+    Answer, AppliedCommand, Call, FinalRun, JournalLine, Op, Outcome, Position, TapEvent, Verdict,
+    Work,
 };
 
 use super::builders::command;
@@ -60,6 +61,34 @@ fn a_failover_without_steps_violates_l1_only_if_there_was_work() {
         fail(op);
     });
     refusing.assert_violates("L1", "no step completed");
+}
+
+#[test]
+fn a_start_that_waits_at_a_node_with_a_fault_is_no_work_for_the_new_leader() {
+    let with_start_at = |node| {
+        let idle = with_failover().without_steps(10_000..END + 1);
+        let mut cluster = idle.request(node, 11_000, |op| {
+            op.call = Call::Start {
+                run: "r".into(),
+                workflow: "play".into(),
+                serial: 1,
+            };
+            op.t_ret = 15_510 * MS;
+            op.position.as_mut().unwrap().index = 155;
+        });
+        let run = serde_json::json!({
+            "run": "r", "generation": 1, "workflow": "play", "version": 1, "status": "RUNNING", "journal": [],
+        });
+        let mut run: FinalRun = serde_json::from_value(run).unwrap();
+        run.journal.push(JournalLine {
+            intents: vec![(0, "step".into(), String::new())],
+            ..JournalLine::default()
+        });
+        cluster.recorded.journals.insert("n2".into(), vec![run]);
+        cluster
+    };
+    with_start_at("n2").assert_violates("L1", "no step completed");
+    with_start_at("n1").assert_excuses("L1");
 }
 
 #[test]
