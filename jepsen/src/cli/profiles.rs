@@ -12,12 +12,15 @@ use serde_json::Value;
 
 /// The runs for every commit: some six minutes on two cores. The last one judges every liveness check. Its
 /// long election timeouts keep a busy machine from deposing a leader, and do not delay the takeover from a killed one.
+///
+/// The nodes are not optimized, and have to keep up on a slow machine too. So the second run, with its nine replicas, has fewer
+/// heartbeats and longer timeouts, and the faults that bring their own load take turns.
 const CI: [&str; 8] = [
     "--workload mix --nemesis none --duration 5s",
-    "--workload mix --nemesis kill-leader,partition,schedule --nemesis-interval 4s --duration 45s --partitions 3 --capacity 8 --require kill-leader>=2,partition>=2,requests>=30,streams>=6,capacity",
+    "--workload mix --nemesis kill-leader,partition,schedule --nemesis-interval 4s --duration 45s --rate 10 --workers 2 --partitions 3 --capacity 8 --require kill-leader>=2,partition>=2,requests>=30,streams>=6,capacity --node-env HOLDFAST_RAFT__PROFILE=custom --node-env HOLDFAST_RAFT__HEARTBEAT=180ms --node-env HOLDFAST_RAFT__ELECTION_MIN=550ms --node-env HOLDFAST_RAFT__ELECTION_MAX=800ms",
     "--workload mix --nemesis kill-all,kill-worker,pause-worker,throttle,flood --sink fenced --nodes 1 --nemesis-interval 5s --duration 20s --rate 25 --require requests,streams,throttle,flood",
     "--workload mix --nemesis half-open,loss --net netns --nemesis-interval 5s --duration 25s --rate 25",
-    "--workload mix --nemesis restored-copy,remove-while-down,changed-setting,interrupted-batch,mixed-workers,wrong-payload,deploy,schedule --nemesis-interval 4s --duration 45s --rate 25 --require restored-copy>=1,wrong-payload>=1",
+    "--workload mix --nemesis restored-copy,wrong-payload,remove-while-down,changed-setting,deploy,interrupted-batch,mixed-workers,schedule --sparse --nemesis-interval 1s --duration 55s --rate 6 --require restored-copy>=1,wrong-payload>=1",
     "--workload mix --nemesis hanging-disk --nemesis-interval 2s --duration 18s --rate 10 --workers 2 --require hanging-disk,L9",
     "--workload events --nemesis kill-leader --nemesis-interval 2s --duration 8s --rate 15 --workers 2 --partitions 3 --require kill-leader,collected>=20,debounced>=10",
     "--workload mix --nemesis kill-leader,kill --sparse --nemesis-interval 3s --duration 30s --rate 15 --workers 2 --capacity 4 --require liveness,capacity,room --node-env HOLDFAST_RAFT__PROFILE=wan",

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::{StreamExt, stream};
 use tokio::time::Instant;
 
 use crate::checker::log::is_final;
@@ -18,6 +18,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// A cluster that serves no calls for longer than this is not waited for.
 const DOWN_TIME_MAX: Duration = Duration::from_mins(1);
+/// A larger burst of starts would overload slow nodes, although only the faults of overload lengthen the time limits.
+const STARTS_AT_ONCE: usize = 16;
 
 pub(super) struct FaultClient {
     clients: Arc<Clients>,
@@ -46,7 +48,7 @@ impl FaultClient {
         }
     }
 
-    /// Starts this many runs at the same time, each with a client of its own. `actions` gets the serial of a run.
+    /// Starts this many runs, each with a client of its own. `actions` gets the serial of a run.
     pub(super) async fn start_programs(
         clients: &Arc<Clients>,
         workflow: &str,
@@ -60,7 +62,8 @@ impl FaultClient {
         for client in &mut run_clients {
             starts.push(client.start_program(workflow, actions(client.serial)));
         }
-        join_all(starts).await;
+        let starts = stream::iter(starts).buffer_unordered(STARTS_AT_ONCE);
+        starts.count().await;
         run_clients
     }
 
