@@ -1,7 +1,6 @@
 """What developers read when they forget a step, edit code that has open runs, or run a cell of a notebook again."""
 
 import re
-import shutil
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -84,7 +83,7 @@ def test_a_name_is_announced_once_and_only_if_no_worker_of_the_queue_has_it(
 def folder(tmp_path: Path) -> Iterator[hf.Client]:
     with hf.Client(f"file:{tmp_path}/my data") as client:
         yield client
-    shutil.rmtree(tmp_path / "my data")  # this ends its node
+    (tmp_path / "my data" / "node.address").unlink()  # this ends its node
 
 
 def follow_advice(caplog: pytest.LogCaptureFixture, problem: str) -> None:
