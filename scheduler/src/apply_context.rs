@@ -214,17 +214,40 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
         }
     }
 
-    /// Whether a session can take such work, after what the current command has changed.
+    /// The sessions after what the current command has changed, the oldest first. No row is read.
+    pub fn sessions(&self) -> Vec<&Session> {
+        let stored = self.indexes.registry.sessions().map(Arc::as_ref);
+        let mut sessions: Vec<&Session> = self.with_changed_sessions(stored).collect();
+        sessions.sort_by_key(|session| session.id);
+        sessions
+    }
+
+    /// Those of them that can take such work, in no particular order.
+    pub fn sessions_for<'s>(&'s self, needs: &'s Needs) -> impl Iterator<Item = &'s Session> {
+        self.with_changed_sessions(self.indexes.registry.serving(needs))
+            .filter(|session| session.can_take(needs))
+    }
+
     pub fn has_worker_for(&self, needs: &Needs) -> bool {
-        let first = Key::Session(SessionId(0));
-        let mut changed = self
+        self.sessions_for(needs).next().is_some()
+    }
+
+    fn with_changed_sessions<'s>(
+        &'s self,
+        stored: impl Iterator<Item = &'s Session>,
+    ) -> impl Iterator<Item = &'s Session> {
+        const FIRST: &Key = &Key::Session(SessionId(0));
+        let changed = self
             .pending
-            .range(Bound::Included(&first))
-            .take_while(|(key, _)| matches!(key, Key::Session(_)));
+            .range(Bound::Included(FIRST))
+            .take_while(|(key, _)| matches!(key, Key::Session(_)))
+            .filter_map(|(_, row)| match row {
+                Some(Row::Session(session)) => Some(session.as_ref()),
+                _ => None,
+            });
         let is_unchanged =
-            |session: &Session| self.pending.get(&Key::Session(session.id)).is_none();
-        changed.any(|(_, row)| matches!(row, Some(Row::Session(new)) if new.can_take(needs)))
-            || self.indexes.registry.serving(needs).any(is_unchanged)
+            |session: &&Session| self.pending.get(&Key::Session(session.id)).is_none();
+        changed.chain(stored.filter(is_unchanged))
     }
 
     /// Whether the run was open before the current command.

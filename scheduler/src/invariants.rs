@@ -569,7 +569,8 @@ fn check_limits<R: ReadRows + ?Sized>(
             counted.entry(limit).or_default().0 += 1;
         }
     }
-    let mut declarations = declarations::strictest(rows)?;
+    let sessions = views::sessions(rows)?;
+    let mut declarations = declarations::strictest(sessions.iter().map(AsRef::as_ref));
     for view in views::limits(rows)? {
         let declared = declarations
             .remove(&view.name)

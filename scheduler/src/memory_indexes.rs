@@ -11,12 +11,12 @@ mod ready;
 mod registry;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, btree_map::Entry},
     ops::RangeBounds,
 };
 
 use crate::{
-    effect::Effect,
+    effect::{Effect, Needs},
     entry::Work,
     ids::{Fence, LimitName, Name, ProcessId, RunId, SerialKey, SessionId, Ticket},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, TypedRows},
@@ -61,8 +61,8 @@ pub struct MemoryIndexes {
     pub deadlines: Deadlines,
     /// The runs that each dead worker process had (`Run::suspects`).
     pub suspects: BTreeMap<ProcessId, BTreeSet<RunId>>,
-    /// The runs that wait for a worker whose code fits their journal (`Run::refused_by`).
-    pub diverged: BTreeSet<RunId>,
+    /// The runs that wait for a worker whose code fits their journal (`Run::refused_by`), by what that worker has to serve.
+    pub diverged: BTreeMap<Needs, BTreeSet<RunId>>,
     pub limited_steps: LimitedSteps,
     /// The dead letters that are queued again at entities which have a worker, or wait for one.
     pub retried_letters: usize,
@@ -420,10 +420,17 @@ impl MemoryIndexes {
     }
 
     fn update_diverged(&mut self, old: Option<&Run>, new: Option<&Run>) {
+        if let Some(run) = old.filter(|run| run.waits_for_other_code())
+            && let Entry::Occupied(mut runs) = self.diverged.entry(run.driver_needs())
+        {
+            runs.get_mut().remove(&run.id);
+            if runs.get().is_empty() {
+                runs.remove();
+            }
+        }
         if let Some(run) = new.filter(|run| run.waits_for_other_code()) {
-            self.diverged.insert(run.id.clone());
-        } else if let Some(run) = old {
-            self.diverged.remove(&run.id);
+            let runs = self.diverged.entry(run.driver_needs()).or_default();
+            runs.insert(run.id.clone());
         }
     }
 

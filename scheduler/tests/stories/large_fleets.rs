@@ -1,9 +1,10 @@
-//! The path of a step does not grow with the number of workers.
+//! The rows that a step or a new session reads do not grow with the number of workers.
 
 use holdfast_scheduler::values::run::Session;
 
 use super::{
-    limits::{ONE_AT_A_TIME, limited, set},
+    limits::{ONE_AT_A_TIME, limited, set, stripe},
+    workers::refuse,
     *,
 };
 
@@ -38,4 +39,55 @@ fn reads_beside(idle_workers: u64) -> Vec<usize> {
 #[test]
 fn a_limited_step_reads_no_more_rows_beside_a_thousand_idle_workers_than_beside_one() {
     assert_eq!(reads_beside(1_000), reads_beside(1));
+}
+
+/// Returns how many rows a worker reads that connects with this workflow and a limit. Each of the runs was refused by
+/// a worker, and is quarantined unless others are connected.
+fn reads_of_attach(workflow: &str, refused_runs: usize, other_workers: usize) -> usize {
+    let mut story = Story::new();
+    let changed = story.worker("changed");
+    for number in 0..other_workers {
+        story.worker(&format!("w{number}"));
+    }
+    for number in 0..refused_runs {
+        let id = story.start(&format!("order-{number}"));
+        refuse(&mut story, &id, changed);
+        assert_eq!(story.status(&id) == Status::Ready, other_workers > 0);
+    }
+    let ClientCommand::Attach(again) = attach_again(changed) else {
+        panic!("it is an attach")
+    };
+    let attach = ClientCommand::Attach(Attach {
+        session: None,
+        workflows: vec![(name(workflow), Version(1))],
+        limits: vec![(stripe(), ONE_AT_A_TIME)],
+        ..again
+    });
+    let (reply, counts) = story.count_rows(Command::Client(attach));
+    assert!(matches!(reply, Reply::Attached { .. }), "{reply:?}");
+    counts.reads
+}
+
+#[test]
+fn a_worker_that_connects_reads_no_more_rows_beside_many_workers_than_beside_one() {
+    assert_eq!(
+        reads_of_attach("order", 0, 50),
+        reads_of_attach("order", 0, 1)
+    );
+}
+
+#[test]
+fn a_worker_that_connects_reads_no_refused_run_that_other_workers_can_take() {
+    assert_eq!(
+        reads_of_attach("order", 20, 50),
+        reads_of_attach("order", 0, 50)
+    );
+}
+
+#[test]
+fn a_worker_that_connects_reads_no_quarantined_run_of_another_workflow() {
+    assert_eq!(
+        reads_of_attach("invoice", 20, 0),
+        reads_of_attach("invoice", 0, 0)
+    );
 }

@@ -3,21 +3,22 @@
 //! From level `REFUSED_RUNS_QUARANTINED` on, no run is ready if all workers that serve it have refused it, because nothing would move it
 //! and nothing would show that. This is checked whenever such a run is stored, and whenever a session ends or changes.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use crate::{
     apply_context::ApplyContext,
     commands::runs::{change_run::resume_run, ending::store_or_finish},
+    effect::Needs,
     ids::{RunId, SessionId},
     levels,
     reply::{Reply, Status},
-    rows::{Fault, ReadRows, Rows, TypedRows},
+    rows::{Fault, Rows, TypedRows},
     values::{
         note::Note,
+        ready_work::WorkClass,
         reason::{Divergence, Reason},
         run::{REFUSALS_MAX, Run},
     },
-    views,
 };
 
 /// Records that the code of the driver does not fit the journal. The run is quarantined unless another worker is connected
@@ -37,7 +38,9 @@ pub fn record_refusal<R: Rows>(
         .filter(|_| context.level >= levels::DIVERGED_RUNS_MOVE)
     {
         run.worker_failures.add_refusal(drive.session);
-        if run.worker_failures.refused_by.len() < REFUSALS_MAX && !is_refused_by_all(context, run)?
+        let refused_by = &run.worker_failures.refused_by;
+        if refused_by.len() < REFUSALS_MAX
+            && has_other_worker(context, &run.driver_needs(), refused_by)
         {
             return Ok(());
         }
@@ -51,12 +54,12 @@ pub fn quarantine_if_refused<R: Rows>(
     context: &ApplyContext<'_, R>,
     run: &mut Run,
 ) -> Result<bool, Fault> {
-    let was_refused = !run.worker_failures.refused_by.is_empty() && run.status() == Status::Ready;
-    if !was_refused || context.level < levels::REFUSED_RUNS_QUARANTINED {
-        return Ok(false);
-    }
-    // Without any worker, the run waits for one like all others of its version.
-    if serving_sessions(context, run)?.is_empty() || !is_refused_by_all(context, run)? {
+    let refused_by = &run.worker_failures.refused_by;
+    let was_refused = !refused_by.is_empty() && run.status() == Status::Ready;
+    if !was_refused
+        || context.level < levels::REFUSED_RUNS_QUARANTINED
+        || !is_refused_by_all(context, &run.driver_needs(), refused_by)
+    {
         return Ok(false);
     }
     let row = match run.worker_failures.diverged_at {
@@ -77,12 +80,17 @@ pub fn quarantine_refused_runs<R: Rows>(context: &mut ApplyContext<'_, R>) -> Re
         return Ok(());
     }
     let ready = &context.indexes().ready;
+    let is_stuck = |class: &WorkClass| {
+        !class.refused_by.is_empty() && is_refused_by_all(context, &class.needs, &class.refused_by)
+    };
     let mut classes = ready.classes().values().flatten();
-    if classes.all(|(class, _)| class.refused_by.is_empty()) {
+    if !classes.any(|(class, _)| is_stuck(class)) {
         return Ok(()); // without a look at each run of a backlog
     }
-    let ready = ready.work().iter();
-    let refused = ready.filter(|(_, ready)| !ready.class.refused_by.is_empty());
+    let refused = ready
+        .work()
+        .iter()
+        .filter(|(_, ready)| is_stuck(&ready.class));
     let refused: Vec<RunId> = refused.map(|(work, _)| work.run().clone()).collect();
     for id in &refused {
         context.with_run_savepoint(id, |context| {
@@ -106,7 +114,10 @@ pub fn resume_for<R: Rows>(
     let Some(session) = context.session(session)? else {
         return Ok(());
     };
-    for id in context.indexes().diverged.clone() {
+    let diverged = context.indexes().diverged.iter();
+    let served = diverged.filter(|(needs, _)| session.can_take(needs));
+    let served: BTreeSet<RunId> = served.flat_map(|(_, runs)| runs).cloned().collect();
+    for id in served {
         let Some(run) = context.run(&id)? else {
             continue;
         };
@@ -134,17 +145,20 @@ fn quarantine(run: &mut Run, difference: Divergence) {
     run.worker_failures = failures;
 }
 
-fn is_refused_by_all(rows: &impl ReadRows, run: &Run) -> Result<bool, Fault> {
-    let sessions = serving_sessions(rows, run)?;
-    Ok(sessions
-        .iter()
-        .all(|id| run.worker_failures.refused_by.contains(id)))
+/// Without any worker, a run waits for one like all others of its version.
+fn is_refused_by_all<R: Rows>(
+    context: &ApplyContext<'_, R>,
+    needs: &Needs,
+    refused_by: &[SessionId],
+) -> bool {
+    context.has_worker_for(needs) && !has_other_worker(context, needs, refused_by)
 }
 
-/// The sessions that have registered the version of a run, and can replay its journal's protocol.
-fn serving_sessions(rows: &impl ReadRows, run: &Run) -> Result<Vec<SessionId>, Fault> {
-    let needs = run.driver_needs();
-    let sessions = views::sessions(rows)?.into_iter();
-    let serving = sessions.filter(|session| session.can_take(&needs));
-    Ok(serving.map(|session| session.id).collect())
+fn has_other_worker<R: Rows>(
+    context: &ApplyContext<'_, R>,
+    needs: &Needs,
+    refused_by: &[SessionId],
+) -> bool {
+    let mut sessions = context.sessions_for(needs);
+    sessions.any(|session| !refused_by.contains(&session.id))
 }

@@ -13,7 +13,6 @@ use crate::{
     rows::{Fault, ReadRows, Rows, TypedRows},
     shell,
     values::{limit::LimitSpec, run::Session},
-    views,
 };
 
 /// The strictest numbers that connected workers declare for a limit.
@@ -24,11 +23,12 @@ pub struct Declaration {
     pub worker: Name,
 }
 
-pub fn strictest<R: ReadRows + ?Sized>(
-    rows: &R,
-) -> Result<BTreeMap<LimitName, Declaration>, Fault> {
+/// `sessions` begins with the oldest one.
+pub fn strictest<'a>(
+    sessions: impl IntoIterator<Item = &'a Session>,
+) -> BTreeMap<LimitName, Declaration> {
     let mut all: BTreeMap<LimitName, Declaration> = BTreeMap::new();
-    for session in views::sessions(rows)? {
+    for session in sessions {
         for (name, own) in &session.limits {
             let known = all.get(name).map(|known| known.spec);
             let spec = known.map_or(*own, |known| known.strictest(*own));
@@ -38,7 +38,7 @@ pub fn strictest<R: ReadRows + ?Sized>(
             }
         }
     }
-    Ok(all)
+    all
 }
 
 /// Updates the limits that a session declares or has declared. Call it after its row has changed.
@@ -46,7 +46,7 @@ pub fn follow<R: Rows>(context: &mut ApplyContext<'_, R>, session: &Session) -> 
     if session.limits.is_empty() {
         return Ok(());
     }
-    let strictest = strictest(context)?;
+    let strictest = strictest(context.sessions());
     for (name, _) in &session.limits {
         let Some(Declaration { spec, worker }) = strictest.get(name) else {
             continue;

@@ -40,7 +40,7 @@ pub fn apply<R: Rows>(
     }
     let of_workers = match spec {
         Some(_) => None,
-        None => declarations::strictest(context)?.remove(name),
+        None => declarations::strictest(context.sessions()).remove(name),
     };
     match of_workers {
         Some(Declaration { spec, worker }) => {
