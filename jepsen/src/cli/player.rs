@@ -63,6 +63,22 @@ struct PlayedLine {
     summary: Summary,
 }
 
+impl PlayedLine {
+    fn unknown(line: ProfileLine, mut summary: Summary, reason: &str) -> Self {
+        summary.add_verdict(JudgedRun {
+            line: None,
+            command: line.command(),
+            folder: None,
+            verdict: TestRunVerdict::unknown(reason),
+        });
+        Self {
+            line,
+            code: HARNESS_FAILED,
+            summary,
+        }
+    }
+}
+
 impl Player {
     /// Returns the worst exit code, and the summary of all lines.
     pub async fn play(&self, mut lines: Vec<ProfileLine>) -> (u8, Summary) {
@@ -107,6 +123,10 @@ impl Player {
         let code = status.as_ref().ok().and_then(ExitStatus::code);
         let code = code.and_then(|code| u8::try_from(code).ok());
         match (code, summary) {
+            // What was valid so far says nothing about the faults that had yet to come.
+            (Some(VALID), _) if *self.interrupted.borrow() => {
+                PlayedLine::unknown(line, Summary::default(), "the line was interrupted")
+            }
             (Some(code), Ok(summary)) if code == VALID || summary.has_failure() => PlayedLine {
                 line,
                 code,
@@ -117,18 +137,7 @@ impl Player {
                     Ok(status) => format!("the line ended without a verdict ({status})"),
                     Err(cause) => format!("the line could not be started: {cause}"),
                 };
-                let mut summary = summary.unwrap_or_default();
-                summary.add_verdict(JudgedRun {
-                    line: None,
-                    command: line.command(),
-                    folder: None,
-                    verdict: TestRunVerdict::unknown(&reason),
-                });
-                PlayedLine {
-                    line,
-                    code: HARNESS_FAILED,
-                    summary,
-                }
+                PlayedLine::unknown(line, summary.unwrap_or_default(), &reason)
             }
         }
     }
@@ -171,9 +180,12 @@ impl Player {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
-    /// Plays shell scripts instead of test runs. Each gets the file for its summary as `$2`.
+    /// Plays shell scripts instead of test runs. Each gets the file for its summary as `$2`, and can interrupt the
+    /// profile by creating the file `interrupt`.
     async fn play(scripts: &[&str], jobs: usize) -> (u8, String) {
         let lines: Vec<_> = scripts.iter().map(|script| ("none", *script)).collect();
         play_with_faults(&lines, jobs).await
@@ -188,7 +200,8 @@ mod tests {
             program: "sh".into(),
             args: vec!["-c".into(), script.into(), store.clone().into()],
         };
-        let (_sender, interrupted) = watch::channel(false);
+        let (sender, interrupted) = watch::channel(false);
+        tokio::spawn(interrupt_when_created(store.join("interrupt"), sender));
         let player = Player {
             profile: "test".to_owned(),
             child,
@@ -204,6 +217,22 @@ mod tests {
         });
         let (code, summary) = player.play(lines.collect()).await;
         (code, summary.text())
+    }
+
+    async fn interrupt_when_created(file: PathBuf, sender: watch::Sender<bool>) {
+        while !file.exists() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        sender.send_replace(true);
+    }
+
+    #[tokio::test]
+    async fn an_interrupted_profile_is_not_valid() {
+        let cut_short =
+            "trap 'cp valid $2; exit' TERM; : >interrupt; for _ in $(seq 200); do sleep 0.1; done";
+        let (code, text) = play(&[cut_short, "cp valid $2"], 1).await;
+        assert_eq!(code, HARNESS_FAILED, "{text}");
+        assert!(text.ends_with("UNKNOWN the line was interrupted"), "{text}");
     }
 
     #[tokio::test]
