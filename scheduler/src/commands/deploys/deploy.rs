@@ -9,7 +9,6 @@ use crate::{
     reply::{Rejected, Reply},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows, TypedRows},
     values::run::Workflow,
-    views,
 };
 
 /// Also ends the ramp of the workflow.
@@ -78,8 +77,7 @@ pub fn unknown_version<R: Rows>(
     })?;
     // Each worker registers its versions when it connects.
     let wanted = (name.clone(), version);
-    let sessions = views::sessions(context)?;
-    let mut sessions = sessions.iter();
+    let mut sessions = context.sessions().into_iter();
     let was_retired = sessions.any(|session| session.workflows.contains(&wanted));
     let (name, version) = wanted;
     Ok(Rejected::UnknownVersion {

@@ -121,9 +121,7 @@ pub fn resume_for<R: Rows>(
         let Some(run) = context.run(&id)? else {
             continue;
         };
-        if session.can_take(&run.driver_needs())
-            && !run.worker_failures.refused_by.contains(&session.id)
-        {
+        if !run.worker_failures.refused_by.contains(&session.id) {
             let mut run = Arc::unwrap_or_clone(run);
             let mut failures = run.worker_failures.clone();
             failures.forget_panics();
