@@ -137,9 +137,13 @@ def test_a_node_stays_while_it_has_a_client_and_ends_some_time_after_the_last_on
 def test_a_node_ends_when_its_folder_is_deleted_and_the_next_program_begins_anew(shop: Shop) -> None:
     shop.begin_orders("o1").kill()
     shop.client.close()
-    shutil.rmtree(shop.data, ignore_errors=True)  # the node can write a file until it notices
+
+    def delete() -> bool:
+        shutil.rmtree(shop.data, ignore_errors=True)  # the node can write a file until it notices
+        return not shop.data.exists()
+
+    until(delete)
     until(lambda: not shop.nodes())
-    shutil.rmtree(shop.data, ignore_errors=True)
     assert shop.client.runs() == []
 
 
