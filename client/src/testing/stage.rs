@@ -43,7 +43,7 @@ impl Stage {
         self.0.connections.open()
     }
 
-    /// Waits for a worker in another process, which can crash from then on.
+    /// Waits for a worker in another process, which can crash from then on. It keeps its leases if it loses its connection.
     ///
     /// # Errors
     /// No worker connects.
@@ -83,7 +83,7 @@ impl Stage {
             .with(|state| state.is_leased(Fence::from_wire(fence)))
     }
 
-    /// Waits until only held attempts and timers are left.
+    /// Waits until all workers are connected, and only held attempts and timers are left.
     ///
     /// # Errors
     /// Says what does not come to rest.
@@ -177,7 +177,6 @@ impl State {
             why: "the test lets this worker crash".to_owned(),
         }));
         self.close(session, link.stream);
-        self.processes
-            .insert(process.to_owned(), ProcessState::Starting);
+        self.let_leases_expire(session);
     }
 }

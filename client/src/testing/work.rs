@@ -439,19 +439,28 @@ impl State {
         Some((reply, effects))
     }
 
-    /// Notes that a connection has ended. Unless the worker connects again, its leases end after a while.
+    /// Notes that a connection has ended.
     pub(super) fn close(&mut self, session: SessionId, stream: u64) {
         if !self.has_stream(session, stream) {
             return;
         }
-        self.links.remove(&session);
+        let process = self.links.remove(&session).map(|link| link.process);
         self.lead(Input::StreamClosed(session));
+        match process.filter(|process| self.outside.contains(process)) {
+            // Such a worker cuts its connection if a commit delays a keep-alive, and the test must not depend on that.
+            Some(process) => drop(self.processes.insert(process, ProcessState::Starting)),
+            None => self.let_leases_expire(session),
+        }
+        self.note_change();
+    }
+
+    /// Unless the worker connects again, its leases end after a while.
+    pub(super) fn let_leases_expire(&mut self, session: SessionId) {
         let known = self.rows.session(session).expect(READABLE);
         if known.is_some_and(|session| !session.leaving) {
             let ends = self.now.after(Millis(LEASE_TIMES.term_ms + 1));
             self.silent.insert(session, ends);
         }
-        self.note_change();
     }
 
     /// Ends a worker process as if it had crashed. Another one takes its place.

@@ -31,6 +31,7 @@ mod restarts;
 mod retries;
 mod sdk_cases;
 mod second_tries;
+mod stage;
 mod streams;
 mod time;
 mod trouble;
