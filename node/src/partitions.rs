@@ -36,6 +36,7 @@ use holdfast_scheduler::{
     rows::{Fault, ReadRows, TypedRows},
     time::Timestamp,
     values::outgoing::OutgoingKey,
+    values::run::{Run, Session},
     values::run_order::QueuePlace,
     views::{self, Reader},
 };
@@ -191,6 +192,15 @@ impl Partition {
             namespace: &self.namespace,
             now: self.approximate_now(),
         }
+    }
+
+    /// The workers that have registered the workflow and the version of a run, the oldest first.
+    pub fn workers_with_code_of(&self, run: &Run) -> Vec<Arc<Session>> {
+        let version = (run.workflow.clone(), run.version);
+        let indexes = self.indexes.read();
+        let sessions = indexes.registry.sessions();
+        let with_code = sessions.filter(|session| session.workflows.contains(&version));
+        with_code.cloned().collect()
     }
 
     /// The leader, as far as this node knows. A leader without a quorum does not know whether it still leads.

@@ -13,7 +13,6 @@ use holdfast_scheduler::{
     rows::{Fault, TypedRows},
     schedules,
     values::run::{Mode, PartitionRow},
-    views,
 };
 
 use super::LeaderTask;
@@ -102,39 +101,29 @@ impl LeaderTask {
 
     /// Notifies the workers of a run that it waits for a person. If its code is the cause, the worker has announced that itself.
     async fn announce_hold(&self, run: RunId) {
-        let found = self.read_rows(move |rows| {
-            let Some(run) = rows.run(&run)? else {
-                return Ok(None);
-            };
-            let id = run.id.to_string();
-            let (notice, workers_max) = match &run.mode {
-                Mode::Quarantined { evidence, .. } if !run.worker_failures.suspects.is_empty() => {
-                    let reason = evidence.to_string();
-                    (
-                        Message::Quarantined(v1::Quarantined { run: id, reason }),
-                        usize::MAX,
-                    )
-                }
-                Mode::Paused {
-                    by_system: true, ..
-                } => {
-                    let reason = explain::pause_reason(&run);
-                    (Message::Paused(v1::Paused { run: id, reason }), 1)
-                }
-                _ => return Ok(None),
-            };
-            let version = (run.workflow.clone(), run.version);
-            let mut sessions = views::sessions(rows)?;
-            sessions.retain(|session| session.workflows.contains(&version));
-            // The newest worker is the least likely one to have gone.
-            sessions.reverse();
-            sessions.truncate(workers_max);
-            Ok(Some((notice, sessions)))
-        });
-        let Some(Some((notice, sessions))) = found.await else {
+        let Some(Some(run)) = self.read_rows(move |rows| rows.run(&run)).await else {
             return;
         };
-        for session in sessions {
+        let id = run.id.to_string();
+        let (notice, workers_max) = match &run.mode {
+            Mode::Quarantined { evidence, .. } if !run.worker_failures.suspects.is_empty() => {
+                let reason = evidence.to_string();
+                (
+                    Message::Quarantined(v1::Quarantined { run: id, reason }),
+                    usize::MAX,
+                )
+            }
+            Mode::Paused {
+                by_system: true, ..
+            } => {
+                let reason = explain::pause_reason(&run);
+                (Message::Paused(v1::Paused { run: id, reason }), 1)
+            }
+            _ => return,
+        };
+        // The newest worker is the least likely one to have gone.
+        let newest_first = self.partition.workers_with_code_of(&run).into_iter().rev();
+        for session in newest_first.take(workers_max) {
             self.partition
                 .streams
                 .send(session.id, Outgoing::Message(notice.clone()));

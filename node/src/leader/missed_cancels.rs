@@ -10,7 +10,6 @@ use holdfast_scheduler::{
     ids::{Protocol, SessionId},
     rows::{Fault, ReadRows},
     values::run::Run,
-    views,
 };
 
 use super::LeaderTask;
@@ -57,10 +56,9 @@ fn replay(
     partition: &Partition,
     run: &Run,
 ) -> Result<Option<(SessionId, Vec<v1::Replay>)>, Fault> {
-    let version = (run.workflow.clone(), run.version);
-    let worker = views::sessions(rows)?.into_iter().find(|session| {
+    let mut workers = partition.workers_with_code_of(run).into_iter();
+    let worker = workers.find(|session| {
         session.protocol >= Protocol::WITHDRAWS_DROPPED
-            && session.workflows.contains(&version)
             && partition.streams.of(session.id).is_some()
     });
     let (Some(worker), Some(last)) = (worker, &run.driver.last_advance) else {
