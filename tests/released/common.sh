@@ -3,12 +3,15 @@
 # the runs in Python and TypeScript.
 export HOLDFAST_DISK__SOFT=0 HOLDFAST_DISK__HARD=0 # works however full the disk is
 export OUTSIDE=$work/outside # the databases and ledgers that steps write, which are kept with the data
+export RELEASE=${release##*/}
 [ -z "${STAGE:-}" ] || export PYTHONPATH=$STAGE/python:$STAGE/python/examples/agent
+python_programs=$release/python typescript_programs=${STAGE:-}/typescript/examples/agent/office
 
 # The runs that both the cluster and the folder have. Each program is its own worker.
 conversations() { in_python conversations.py "$1" && in_typescript conversations.ts "$1"; } # begin|finish
-in_python() { timeout 300 "$PYTHON" "${python_programs:-$release/python}/$1" "$2"; } # PROGRAM begin|finish
-in_typescript() { timeout 300 node "$STAGE/typescript/examples/agent/office/$1" "$2"; } # PROGRAM begin|finish
+in_python() { timeout 300 "$PYTHON" "$python_programs/$1" "$2"; } # PROGRAM begin|finish
+in_typescript() { timeout 300 node "$typescript_programs/$1" "$2"; } # PROGRAM begin|finish
 
 seconds_until() { echo $(($(date -u -d "$1" +%s) - $(date +%s))); }
 node_of_folder() { sed -n 's/^process=//p' "$1/node.address"; }
+give_up() { echo "${0##*/}: $*" >&2; exit 1; }

@@ -56,10 +56,7 @@ def _facts_of_class(name: str, cls: type[Any]) -> Iterator[str]:
         is_known = base.__name__ in holdfast.__all__ or base is getattr(builtins, base.__name__, None)
         if (is_known and base is not object) or issubclass(base, BaseException):
             yield f"{name} is a {base.__name__}"
-    if issubclass(cls, Enum):
-        # Releases have recorded the `Enum.__init__` of Python 3.11, which Python 3.15 does not define.
-        yield from _facts_of_call(name, lambda *_values: None)
-    elif name not in NOT_CREATED and inspect.isfunction(cls.__init__):
+    if name not in NOT_CREATED and not issubclass(cls, Enum) and inspect.isfunction(cls.__init__):
         yield from _facts_of_call(name, cls.__init__, skipped=1)
     for member in {member for base in own for member in _members(base)}:
         if member.startswith("_") and member not in SPECIAL_METHODS:
