@@ -19,6 +19,7 @@ mod overload;
 mod partitions;
 mod parts;
 mod promises;
+mod released_logs;
 mod remote_steps;
 mod requests;
 mod run_order;
