@@ -362,7 +362,6 @@ impl<'a> Limit<'_, 'a> {
     /// After a callee throttled a step, the limit admits nothing until the time that the callee
     /// named, or until a client sets the limit.
     fn check_closed(&self, findings: &mut Findings) {
-        let reconciled = reconciled_steps(self.test);
         let mut undoing: BTreeSet<&str> = BTreeSet::new();
         let mut closed_until = 0;
         for log_entry in self.log.values() {
@@ -396,12 +395,10 @@ impl<'a> Limit<'_, 'a> {
                     else {
                         continue;
                     };
-                    // A throttled probe does not close the limit below the level of release 0.6.0, nor does a step of
-                    // a run that is ending.
+                    // A throttled step of a run that is ending does not close the limit.
                     let closes = result.outcome == "throttled"
                         && result.limit.as_deref() == Some(self.name)
                         && self.applies_to(run, *entry)
-                        && !reconciled.contains(&(run.as_str(), *entry))
                         && !undoing.contains(run.as_str());
                     if closes {
                         findings.checked();
@@ -411,15 +408,4 @@ impl<'a> Limit<'_, 'a> {
             }
         }
     }
-}
-
-/// Steps whose attempts may be probes.
-fn reconciled_steps<'a>(test: &TestRun<'a>) -> BTreeSet<(&'a str, u32)> {
-    let mut steps = BTreeSet::new();
-    for ((run, _), final_run) in test.runs() {
-        let details = final_run.journal.iter().flat_map(|row| &row.details);
-        let reconciled = details.filter(|detail| detail.certainty.as_deref() == Some("reconcile"));
-        steps.extend(reconciled.map(|detail| (run, detail.entry)));
-    }
-    steps
 }

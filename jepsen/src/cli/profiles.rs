@@ -20,7 +20,7 @@ const CI: [&str; 8] = [
     "--workload mix --nemesis kill-leader,partition,schedule --nemesis-interval 4s --duration 45s --rate 10 --workers 2 --partitions 3 --capacity 8 --require kill-leader>=2,partition>=2,requests>=30,streams>=6,capacity --node-env HOLDFAST_RAFT__PROFILE=custom --node-env HOLDFAST_RAFT__HEARTBEAT=180ms --node-env HOLDFAST_RAFT__ELECTION_MIN=550ms --node-env HOLDFAST_RAFT__ELECTION_MAX=800ms",
     "--workload mix --nemesis kill-all,kill-worker,pause-worker,throttle,flood --sink fenced --nodes 1 --nemesis-interval 5s --duration 20s --rate 25 --require requests,streams,throttle,flood",
     "--workload mix --nemesis half-open,loss --net netns --nemesis-interval 5s --duration 25s --rate 25",
-    "--workload mix --nemesis restored-copy,wrong-payload,remove-while-down,changed-setting,deploy,interrupted-batch,mixed-workers,schedule --sparse --nemesis-interval 1s --duration 55s --rate 6 --require restored-copy>=1,wrong-payload>=1",
+    "--workload mix --nemesis restored-copy,wrong-payload,remove-while-down,changed-setting,deploy,interrupted-batch,schedule --sparse --nemesis-interval 1s --duration 55s --rate 6 --require restored-copy>=1,wrong-payload>=1",
     "--workload mix --nemesis hanging-disk --nemesis-interval 2s --duration 18s --rate 10 --workers 2 --require hanging-disk,L9",
     "--workload events --nemesis kill-leader --nemesis-interval 2s --duration 8s --rate 15 --workers 2 --partitions 3 --require kill-leader,collected>=20,debounced>=10",
     "--workload mix --nemesis kill-leader,kill --sparse --nemesis-interval 3s --duration 30s --rate 15 --workers 2 --capacity 4 --require liveness,capacity,room --node-env HOLDFAST_RAFT__PROFILE=wan",
@@ -389,6 +389,17 @@ mod tests {
             }
         }
         assert_eq!(missing, [FaultKind::Herd, FaultKind::MixedCluster].into());
+    }
+
+    #[test]
+    fn only_the_night_needs_a_build_of_the_last_release() {
+        let has = |profile: &str, kind: FaultKind| {
+            let lines = lines(profile, Path::new("store")).unwrap();
+            lines.iter().any(|line| line.contains(kind.name()))
+        };
+        for kind in [FaultKind::MixedCluster, FaultKind::MixedWorkers] {
+            assert!(!has("ci", kind) && has("night", kind), "{}", kind.name());
+        }
     }
 
     #[test]

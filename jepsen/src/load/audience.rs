@@ -14,14 +14,11 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::{join, join_all};
-use holdfast::wire as v1;
-use holdfast_proto::codes;
 use serde::Serialize;
 use tokio::sync::watch;
 use tonic::Status;
 use tonic_types::StatusExt;
 
-use super::entities::NEXT;
 use super::{
     ApiClient, CALL_TIMEOUT, Clients, NodeClient, PlannedCall, Workload, first_serial, with_timeout,
 };
@@ -65,7 +62,6 @@ impl Audience {
         let this = &self;
         let dice = |name: &str, number: u32| Dice::new(seed).stream(&format!("{name}-{number}"));
         let pairs = (0..workload.entities()).map(|number| async move {
-            this.wait_for_feature_level().await;
             let counters = this.call_counters(dice("counter", number));
             let stories = this.read_stories(dice("story", number));
             Box::pin(join(counters, stories)).await;
@@ -85,26 +81,6 @@ impl Audience {
 
     fn is_stopped(&self) -> bool {
         *self.stop.borrow()
-    }
-
-    /// Below the feature level of release 0.3.0, requests are refused. Only after that, the cluster looks for their run.
-    async fn wait_for_feature_level(&self) {
-        let request = v1::SendRequest {
-            run_id: "no-counter".to_owned(),
-            name: NEXT.name().to_owned(),
-            request_id: "probe".to_owned(),
-            input: "false".into(),
-            ..Default::default()
-        };
-        let mut node = 0;
-        while !self.is_stopped() {
-            let request = request.clone();
-            let send = |node: NodeClient| async move { node.requests().send(request).await };
-            let (_, answer) = self.call_next_node(&mut node, send).await;
-            if answer.is_err_and(|error| error == codes::NOT_FOUND.id) {
-                return;
-            }
-        }
     }
 
     /// Starts a run, and returns its ID. `input` gets its serial.

@@ -27,7 +27,6 @@ const SERIAL_KEYS: u64 = 8;
 const SERIAL_KEY_PREFIX: &str = "key-";
 /// The tenant of the fault `flood`, and the beginning of the IDs of its runs.
 pub(crate) const FLOOD: &str = "flood";
-/// `mix` has none, because it also runs on nodes of 0.3.0.
 const WORKLOADS_WITH_TENANTS: [&str; 4] = [PRIORITIES, "ratelimit", "fanout", "children"];
 
 /// The serial key and the priority of a run, if its workload has them. They follow from its id, so that a repeated
@@ -145,7 +144,7 @@ impl Generator {
         self
     }
 
-    /// Lets some steps move to other workers, which nodes up to 0.3.0 do not support.
+    /// Lets some steps move to other workers.
     #[must_use]
     pub fn with_movable_steps(mut self) -> Self {
         self.programs.movable = 30;

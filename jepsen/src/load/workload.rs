@@ -3,7 +3,7 @@
 const MIX: &str = "mix";
 /// The workload with the most counters and stories.
 const ENTITIES: &str = "entities";
-/// The workload whose starts are collected and debounced. `mix` has none, because it also runs on nodes of 0.3.0.
+/// The workload whose starts are collected and debounced.
 const EVENTS: &str = "events";
 /// The workload whose runs have serial keys and priorities.
 pub(super) const TURNS: &str = "turns";

@@ -33,5 +33,5 @@ pub(super) fn program() -> Option<PathBuf> {
 /// What this machine lacks for these faults, or `None`.
 pub(super) fn missing_requirement() -> Option<&'static str> {
     let is_missing = program().is_none();
-    is_missing.then_some("needs the released program, which `make test-releases` builds")
+    is_missing.then_some("needs the released program, which `scripts/released` builds")
 }

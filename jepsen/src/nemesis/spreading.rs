@@ -19,7 +19,7 @@ const TIME_DURING_FAULTS: Duration = Duration::from_secs(3);
 const TIME_AFTER_REPAIR: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Keeps the leaders where they are. A release that refuses the setting does that anyway.
+/// Keeps the leaders where they are.
 pub(crate) async fn keep_leaders(testbed: &Testbed) {
     if testbed.options.partitions > 1 {
         drop(set(testbed, "never").await);
@@ -40,10 +40,7 @@ pub(crate) async fn verify_that_leaders_spread(testbed: &Testbed) -> Result<(), 
     if testbed.options.partitions == 1 {
         return Ok(());
     }
-    match set(testbed, "1s").await {
-        Err(refusal) if refusal.contains(SETTING) => return Ok(()), // an earlier release
-        set => set?,
-    }
+    set(testbed, "1s").await?;
     if let Err(led) = wait_until_even(testbed, TIME_AFTER_REPAIR).await {
         let problem = format!("the leaders have not spread; partitions by node: {led:?}");
         testbed.report_violation(&problem);

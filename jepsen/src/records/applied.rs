@@ -144,7 +144,7 @@ pub enum TapEvent {
         /// The process of the worker.
         process: String,
     },
-    /// What a session that has just attached can do. Nodes up to 0.3.0 do not record this.
+    /// What a session that has just attached can do.
     Serves {
         session: u64,
         /// Written as in `Ready`, but without a protocol.
