@@ -1,4 +1,4 @@
-//! Makes a module of each Rust program of each release, so that all of them are compiled and linked at once.
+//! Makes a module of each Rust program of the last release, so that all of them are compiled and linked at once.
 //!
 //! The function `main` of a program is private. So its module is a copy of its file, with one more function at the end.
 
@@ -12,7 +12,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let (mut declarations, mut table) = (String::new(), String::new());
     for program in programs()? {
         let has_main = program.source.contains("fn main(");
-        let module = format!("release_{}", program.name.replace(['.', '/', '-'], "_"));
+        let module = format!("program_{}", program.name);
         let entry = if has_main { ENTRY } else { "" };
         let copy = format!("{out}/{module}.rs");
         fs::write(&copy, format!("{}\n{entry}\n", program.source))?;
@@ -29,7 +29,7 @@ fn main() -> Result<(), Box<dyn Error>> {
 }
 
 struct Program {
-    /// Such as `0.2.0/order`.
+    /// Such as `order`.
     name: String,
     source: String,
 }
@@ -37,17 +37,16 @@ struct Program {
 fn programs() -> Result<Vec<Program>, Box<dyn Error>> {
     println!("cargo::rerun-if-changed=list");
     let list = fs::read_to_string("list")?;
+    let last = list.lines().next_back().ok_or("`list` is empty")?;
+    let (release, _commit) = last.split_once(' ').ok_or("`list` lacks a commit")?;
+    println!("cargo::rerun-if-changed={release}/client");
     let mut programs = Vec::new();
-    for release in list.lines().filter_map(|line| line.split(' ').next()) {
-        println!("cargo::rerun-if-changed={release}/client");
-        for entry in fs::read_dir(Path::new(release).join("client"))? {
-            let path = entry?.path();
-            let stem = path.file_stem().unwrap_or_default();
-            programs.push(Program {
-                name: format!("{release}/{}", stem.display()),
-                source: fs::read_to_string(&path)?,
-            });
-        }
+    for entry in fs::read_dir(Path::new(release).join("client"))? {
+        let path = entry?.path();
+        programs.push(Program {
+            name: path.file_stem().unwrap_or_default().display().to_string(),
+            source: fs::read_to_string(&path)?,
+        });
     }
     programs.sort_by(|one, other| one.name.cmp(&other.name));
     Ok(programs)

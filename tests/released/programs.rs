@@ -1,4 +1,4 @@
-//! The Rust programs of all releases, with today's client. `RELEASED_PROGRAM=0.2.0/order` chooses the one to run.
+//! The Rust programs of the last release, with today's client. `RELEASED_PROGRAM=order` chooses the one to run.
 
 #![allow(
     dead_code,

@@ -1,6 +1,4 @@
-//! A cluster can be upgraded from the newest release, node by node, under load and with killed leaders.
-//!
-//! This needs the released program, which takes minutes to build: `make test-releases` builds it and runs the test.
+//! A cluster can be upgraded from the last release, node by node, under load and with killed leaders.
 
 use std::{
     path::{Path, PathBuf},
@@ -12,23 +10,18 @@ use holdfast::wire::ClusterStatusRequest;
 use holdfast_local::cluster::{Process, ProcessSpec, free_port};
 
 use crate::support::{
-    ClusterOptions, CommandOutput, TIMEOUT, TestCluster, call_args,
+    ClusterOptions, CommandOutput, TIMEOUT, TestCluster,
     chains::{self, Load},
     root, worker_client,
 };
 
 const CURRENT: &str = env!("CARGO_BIN_EXE_holdfast");
 const ORDERS: &str = "24";
-/// The newest release whose feature level is below that of this build. Only an upgrade from it raises the level.
-const LOWER_LEVEL: &str = "0.5.0";
 
-/// Runs `scripts/released`, which returns a program of a release. The first call on a machine builds it.
-pub fn build_released(args: &[&str]) -> PathBuf {
+/// The program of the last release. The first call on a machine builds it.
+fn build_released() -> PathBuf {
     let script = root().join("scripts/released");
-    let build = Command::new(script)
-        .args(args)
-        .stderr(Stdio::inherit())
-        .output();
+    let build = Command::new(script).stderr(Stdio::inherit()).output();
     let output = CommandOutput::of(&build.unwrap());
     PathBuf::from(output.exits_with(0, &[]).stdout.trim())
 }
@@ -51,7 +44,7 @@ async fn worker_process() {
 }
 
 /// Shuts a node down and restarts it with another program.
-pub async fn replace_program(test: &TestCluster, id: u16, program: &Path) {
+async fn replace_program(test: &TestCluster, id: u16, program: &Path) {
     let node = test.cluster.node(id);
     node.stop(TIMEOUT).await.unwrap();
     node.set_program(program);
@@ -59,7 +52,7 @@ pub async fn replace_program(test: &TestCluster, id: u16, program: &Path) {
     test.cluster.wait_ready(TIMEOUT).await.unwrap();
 }
 
-pub async fn make_leader(test: &TestCluster, id: u16) {
+async fn make_leader(test: &TestCluster, id: u16) {
     test.wait_until(&format!("node {id} is the leader"), async |test| {
         if test.cluster.leader().await == Some(id) {
             return Some(());
@@ -155,19 +148,12 @@ async fn check_refusal(test: &TestCluster, released: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released program: make test-releases"]
+#[ignore = "needs the released program: make test-last-release"]
 async fn a_cluster_is_upgraded_node_by_node_under_load_and_can_go_back_until_the_level_rises() {
-    Box::pin(upgrade_under_load(&build_released(&[]))).await;
+    Box::pin(upgrade_under_load(&build_released())).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released program: scripts/test/releases --night"]
-async fn an_upgrade_from_a_lower_level_raises_it_and_the_release_then_refuses_the_data() {
-    assert!(Box::pin(upgrade_under_load(&build_released(&[LOWER_LEVEL]))).await);
-}
-
-/// Returns whether the feature level has risen.
-async fn upgrade_under_load(released: &Path) -> bool {
+async fn upgrade_under_load(released: &Path) {
     let current = Path::new(CURRENT);
     let test = TestCluster::start(ClusterOptions {
         program: released,
@@ -187,6 +173,7 @@ async fn upgrade_under_load(released: &Path) -> bool {
     let old_level = newest_level(&test, 1).await;
     replace_program(&test, 1, current).await;
     let new_level = newest_level(&test, 1).await;
+    assert_eq!(new_level, old_level + 1, "each release has one new level");
     let old_level_in_use = format!("feature level {old_level} in use");
     wait_shown(
         &test,
@@ -221,22 +208,12 @@ async fn upgrade_under_load(released: &Path) -> bool {
         .exits_with(0, &[]);
     wait_shown(&test, &[&format!("feature level {new_level} in use")]).await;
     kill_as_leader(&test, 1).await;
-    // The next release has no new level until something that is stored changes. Until then, a node can always go back.
-    let has_risen = new_level > old_level;
-    if !has_risen {
-        replace_program(&test, 3, released).await;
-        kill_as_leader(&test, 3).await;
-        replace_program(&test, 3, current).await;
-    }
 
     assert!(orders.unwrap().wait().unwrap().success());
     load.stop_and_check(&test).await;
     audit_orders(&test);
-    if has_risen {
-        check_refusal(&test, released).await;
-    }
+    check_refusal(&test, released).await;
     check_replicas_agree(&test).await;
-    has_risen
 }
 
 fn audit_orders(test: &TestCluster) {
@@ -246,61 +223,11 @@ fn audit_orders(test: &TestCluster) {
         .exits_with(0, &["0 lost", "0 duplicates"]);
 }
 
-pub async fn check_replicas_agree(test: &TestCluster) {
+async fn check_replicas_agree(test: &TestCluster) {
     for id in test.cluster.ids() {
         let disputed = metric(test, id, "holdfast_replica_digest_disputed").await;
         assert_eq!(disputed, Some(0.0), "node {id}");
         let log = std::fs::read_to_string(test.cluster.node(id).log_path()).unwrap();
         assert!(!log.contains("HF6002"), "node {id} differs from the others");
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released program: make test-releases"]
-async fn a_backup_of_the_newest_release_is_restored_with_all_its_runs() {
-    Box::pin(restore_backup_of(&build_released(&[]))).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released program: scripts/test/releases --night"]
-async fn a_backup_of_a_lower_level_is_restored_with_all_its_runs() {
-    Box::pin(restore_backup_of(&build_released(&[LOWER_LEVEL]))).await;
-}
-
-async fn restore_backup_of(released: &Path) {
-    let old = TestCluster::start(ClusterOptions {
-        program: released,
-        nodes: 1,
-        ..ClusterOptions::default()
-    })
-    .await;
-    let worker = old.worker("chain");
-    old.wait_served("chain", 1).await;
-    let run = old.client.start(chains::CHAIN, "complete", 3).await;
-    assert_eq!(run.unwrap().result_within(TIMEOUT).await.unwrap(), 3);
-    worker.kill9().unwrap();
-    old.client.start(chains::CHAIN, "open", 4).await.unwrap();
-    let place = old.folder().join("backups").display().to_string();
-    old.call(&format!("backup create --to {place}"))
-        .exits_with(0, &[]);
-    old.cluster.node(1).stop(TIMEOUT).await.unwrap();
-
-    let folder = tempfile::tempdir().unwrap();
-    let data = folder.path().join("n1").display().to_string();
-    call_args(&["restore", "--from", &place, "--data", &data]).exits_with(0, &["Restored backup"]);
-    let new = TestCluster::start(ClusterOptions {
-        nodes: 1,
-        folder: Some(folder.path()),
-        is_formed: false,
-        ..ClusterOptions::default()
-    })
-    .await;
-    new.call("cluster init --from-restore --yes")
-        .exits_with(0, &["Formed cluster"]);
-    new.cluster.wait_leader(TIMEOUT).await.unwrap();
-    let _worker = new.worker("chain");
-    for (id, sum) in [("complete", 3), ("open", 6)] {
-        let run = new.client.run(chains::CHAIN, id);
-        assert_eq!(run.result_within(TIMEOUT).await.unwrap(), sum, "{id}");
     }
 }

@@ -5,9 +5,7 @@ import os
 import subprocess
 import sys
 from pathlib import Path
-from typing import Any, Literal
-
-import pytest
+from typing import Literal
 
 from support import Node, until
 
@@ -15,6 +13,7 @@ ROOT = Path(__file__).parents[3]
 WITHIN_S = 600
 
 ALL_RELEASES = [line.split()[0] for line in (ROOT / "tests/released/list").read_text().splitlines()]
+LAST_RELEASE = ALL_RELEASES[-1]
 
 
 def folder_of(release: str) -> Path:
@@ -25,33 +24,21 @@ def releases_with(path: str) -> list[str]:
     return [release for release in ALL_RELEASES if (folder_of(release) / path).exists()]
 
 
-def to_build(releases: list[str]) -> list[Any]:
-    """The releases as parameters of a test that needs their builds."""
-    newest, older = pytest.mark.builds_newest, pytest.mark.builds_older
-    return [pytest.param(release, marks=newest if release == ALL_RELEASES[-1] else older) for release in releases]
+def listed_breaks(kind: str) -> list[str]:
+    """The deliberate breaks of this kind since the last release."""
+    lines = (ROOT / "tests/released/breaks.txt").read_text().splitlines()
+    return [line.removeprefix(f"{kind}: ") for line in lines if line.startswith(f"{kind}: ")]
 
 
-def with_examples(releases: list[str]) -> list[Any]:
-    """The releases as parameters of a test of their examples. `scripts/test/releases` finds older ones by their IDs."""
-    ids = {release: release if release == ALL_RELEASES[-1] else f"{release}-older_examples" for release in releases}
-    return [pytest.param(release, id=id) for release, id in ids.items()]
-
-
-def corrected(release: str) -> set[str]:
-    """The lines of `corrected.txt`, which most releases do not need."""
-    file = folder_of(release) / "corrected.txt"
-    return set(file.read_text().splitlines()) if file.exists() else set()
-
-
-def built(release: str, program: str) -> str:
-    """A program with the code of the release itself. The first call on a machine builds it."""
-    script = [str(ROOT / "scripts/released"), release, program]
+def built(program: str) -> str:
+    """A program with the code of the last release. The first call on a machine builds it."""
+    script = [str(ROOT / "scripts/released"), LAST_RELEASE, program]
     return subprocess.run(script, stdout=subprocess.PIPE, text=True, check=True).stdout.strip()
 
 
-def stage_of(release: str, packages: Literal["today", "own"]) -> Path:
-    """Where `tests/released/stage` has put the programs of a release, with today's packages or its own."""
-    return Path(os.environ["STAGES"], release, packages)
+def stage_with(packages: Literal["today", "own"]) -> Path:
+    """Where `tests/released/stage` has put the programs of the last release, with today's packages or its own."""
+    return Path(os.environ["STAGES"], packages)
 
 
 def execute(command: list[str | Path], folder: Path = ROOT, /, **variables: str) -> str:
@@ -72,11 +59,11 @@ def wait_until_served(node: Node, workflow: str) -> None:
     until(lambda: workflow in served())
 
 
-def run_tests(release: str, stage: Path, *arguments: str, **variables: str) -> None:
-    """Runs tests of a release with the package of a stage, and without the settings of this repository."""
+def run_tests(stage: Path, *arguments: str, **variables: str) -> None:
+    """Runs tests of the last release with the package of a stage, and without the settings of this repository."""
     folder = stage / "python"
     options = ["--quiet", "-c", os.devnull, f"--rootdir={folder}", "-p", "holdfast._pytest", "-p", "no:cacheprovider"]
     options += ["-o", f"pythonpath='{folder}/tests' '{folder}/examples'"]
     options += ["-m", "not browser", "--ignore=examples/django_shop"]
-    options += [f"--deselect={line}" for line in corrected(release) if ".py::test_" in line]
+    options += [f"--deselect={test}" for test in listed_breaks("python test")]
     execute([sys.executable, "-m", "pytest", *options, *arguments], folder, PYTHONPATH=str(folder), **variables)

@@ -1,19 +1,17 @@
-"""The package keeps the public names and the signatures of every release."""
+"""The package keeps the public names and the signatures of the last release."""
 
 import gzip
 from typing import Any, TypedDict, Unpack
 
-import pytest
 from interface import broken_facts, facts_of, facts_of_package
-from released import corrected, folder_of, releases_with
+from released import LAST_RELEASE, folder_of, listed_breaks
 
 
-@pytest.mark.parametrize("release", releases_with("python"))
-def test_the_names_and_signatures_of_a_release_stay(release: str) -> None:
-    with gzip.open(folder_of(release) / "interface/python.txt.gz", "rt") as file:
+def test_the_names_and_signatures_of_the_last_release_have_only_the_listed_breaks() -> None:
+    with gzip.open(folder_of(LAST_RELEASE) / "interface/python.txt.gz", "rt") as file:
         released = set(file.read().splitlines())
     assert "Cx.step takes the keyword retry" in released
-    assert broken_facts(released - corrected(release), facts_of_package()) == []
+    assert broken_facts(released, facts_of_package()) == sorted(listed_breaks("python"))
 
 
 class Options(TypedDict, total=False):

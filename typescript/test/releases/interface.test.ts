@@ -1,4 +1,4 @@
-// The package keeps the exported names, the options and the types of every release.
+// The package keeps the exported names, the options and the types of the last release.
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -7,16 +7,16 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { brokenFacts, type Interface, interfaceOf } from "./interface.ts";
-import { assertKeepsTypes, RELEASES } from "./released.ts";
+import { assertKeepsTypes } from "./released.ts";
 
 const PACKAGE = join(import.meta.dirname, "../..");
 const folder = mkdtempSync(join(tmpdir(), "holdfast-interface-"));
 after(() => rmSync(folder, { recursive: true }));
 
-test("the names, options and types of every release stay", () => {
+test("the names, options and types of the last release have only the listed breaks", () => {
   const options = ["--project", "tsconfig.build.json", "--outDir", folder];
   execFileSync(join(PACKAGE, "node_modules/.bin/tsc"), options, { cwd: PACKAGE, encoding: "utf8" });
-  for (const release of RELEASES) assertKeepsTypes(release, folder);
+  assertKeepsTypes(folder);
 });
 
 const INDEX = 'export { Run, start, call } from "./run.ts";';

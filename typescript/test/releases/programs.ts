@@ -1,14 +1,14 @@
-// Programs of every release type-check and pass their tests with today's package, as npm installs it.
+// Programs of the last release type-check and pass their tests with today's package, as npm installs it.
 //
 // Only `scripts/test/releases` runs this file, after `tests/released/stage` has put the programs into the folder STAGES.
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { existsSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import { Program } from "../support/program.ts";
-import { assertKeepsTypes, correctedIn, RELEASES } from "./released.ts";
+import { assertKeepsTypes, listedBreaks } from "./released.ts";
 
 const WITHIN_MS = 600_000;
 const { STAGES = "", TODAYS_HOST } = process.env;
@@ -30,62 +30,49 @@ async function checkTypes(folder: string, project = "."): Promise<void> {
   await node(folder, ["node_modules/typescript/bin/tsc", "--project", project]);
 }
 
-/** The options that leave out the tests which a later release has corrected. */
-function withoutCorrected(release: string): string[] {
-  const names = correctedIn(release).flatMap((line) => /^test: (.*)/.exec(line)?.[1] ?? []);
-  return names.map((name) => `--test-skip-pattern=^${name}$`);
+async function runTests(folder: string, patterns: string[], variables?: NodeJS.ProcessEnv): Promise<void> {
+  const skipped = listedBreaks("typescript test").map((name) => `--test-skip-pattern=^${RegExp.escape(name)}$`);
+  // Node passes if a pattern matches no file.
+  for (const pattern of patterns) {
+    const printed = await node(folder, ["--test", "--test-reporter=tap", ...skipped, pattern], variables);
+    assert.match(printed, /^# pass [1-9]/m);
+  }
 }
 
-function addTestsOf(release: string): void {
-  const stage = join(STAGES, release, "today/typescript");
-  const options = ["--test", "--test-reporter=tap", ...withoutCorrected(release)];
-  // `scripts/test/releases` finds the tests for the night by this name.
-  const examples = release === RELEASES.at(-1) ? release : `${release}, older examples`;
+describe("the last release", { concurrency: 3 }, () => {
+  const stage = join(STAGES, "today/typescript");
 
-  async function runTests(folder: string, patterns: string[], variables?: NodeJS.ProcessEnv): Promise<void> {
-    // Node passes if a pattern matches no file.
-    for (const pattern of patterns) {
-      assert.match(await node(folder, [...options, pattern], variables), /^# pass [1-9]/m);
-    }
-  }
-
-  test(`${examples}: its examples and the code of its guides pass their tests`, async () => {
+  test("its examples and the code of its guides pass their tests", async () => {
     await runTests(stage, ["examples/*.test.ts", "examples/guides/*.test.ts"]);
   });
 
-  test(`${release}: its examples type-check, and the type checker infers and refuses what it did`, async () => {
+  test("its package passes its tests of the protocol with today's host", async () => {
+    const files = ["test/operations.test.ts", "test/client.test.ts"];
+    await runTests(join(STAGES, "own/typescript"), files, { HOLDFAST_HOST: TODAYS_HOST });
+  });
+
+  for (const project of ["agent", "mcp", "nextjs", "webhooks"]) {
+    test(`its project ${project} type-checks and passes its tests`, async () => {
+      await checkTypes(join(stage, "examples", project));
+      await runTests(join(stage, "examples", project), ["*.test.ts"]);
+    });
+  }
+
+  test("its examples type-check, and the type checker infers and refuses what it did", async () => {
     const include = ["examples/*.ts", "examples/guides", "test/types.check.ts"];
     writeFileSync(join(stage, "programs.json"), JSON.stringify({ extends: "./tsconfig.json", include }));
     await checkTypes(stage, "programs.json");
   });
 
-  test(`${release}: the installed package has all its names, options and types`, () => {
-    assertKeepsTypes(release, join(stage, "node_modules/holdfast/dist/types"));
+  test("the installed package has all its names, options and types", () => {
+    assertKeepsTypes(join(stage, "node_modules/holdfast/dist/types"));
   });
 
-  test(`${examples}: its template type-checks, passes its tests, and runs on a folder`, async (t) => {
+  test("its template type-checks, passes its tests, and runs on a folder", async (t) => {
     await checkTypes(stage, "template");
     await runTests(stage, ["template/*.test.ts"]);
     const program = new Program(t, join(stage, "template/main.ts"), { env: { HOLDFAST_FOLDER_IDLE: "5s" } });
     await program.printed(/^hello, world, a second later$/m);
     assert.equal(await program.stop(), 0);
   });
-
-  for (const project of ["agent", "mcp", "nextjs", "webhooks"]) {
-    if (!existsSync(join(stage, "examples", project))) continue; // earlier releases have fewer projects
-    test(`${examples}: its project ${project} type-checks and passes its tests`, async () => {
-      await checkTypes(join(stage, "examples", project));
-      await runTests(join(stage, "examples", project), ["*.test.ts"]);
-    });
-  }
-
-  test(`${release}: its package passes its tests of the protocol with today's host`, async () => {
-    const files = ["test/operations.test.ts", "test/client.test.ts"];
-    await runTests(join(STAGES, release, "own/typescript"), files, { HOLDFAST_HOST: TODAYS_HOST });
-  });
-}
-
-// The newest release has the longest tests, so it begins.
-describe("the programs of a release", { concurrency: 3 }, () => {
-  for (const release of [...RELEASES].reverse()) addTestsOf(release);
 });

@@ -1,9 +1,9 @@
-//! Checks that today's interfaces still have everything that released versions had.
+//! Checks that today's interfaces still have everything that the manual of the last release shows.
 //!
-//! `tests/released/` has the interfaces of each release. This test turns an interface into a list of
+//! `tests/released/` has the interfaces of this release. This test turns an interface into a list of
 //! facts, such as a route, a field with its type and number, or a flag with its default. Every
-//! released fact must still be true. If a release had a mistake, its `corrected.txt` has the facts
-//! that were corrected. `tests/released/README.md` lists the tests of programs, data and nodes.
+//! released fact must still be true, unless `breaks.txt` lists it. `tests/released/README.md` lists
+//! the tests of programs, data and nodes.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -133,7 +133,7 @@ fn command_line_facts(text: &str) -> Facts {
             let default = help.find("(default ").or_else(|| help.find("[default: "));
             let default = default.map_or("", |at| help[at..].trim_end_matches([' ', '|']));
             facts.insert(format!("{command}: {argument} {default}"));
-            // An optional argument may have been required in an older release.
+            // An optional argument may have been required in the release.
             if let Some(optional) = argument
                 .strip_prefix('[')
                 .and_then(|rest| rest.strip_suffix(']'))
@@ -170,11 +170,8 @@ fn table_facts(text: &str, cells: usize) -> Facts {
 }
 
 /// Returns the facts of a release that are not true any more.
-fn lost_facts(released: &Facts, today: &Facts, corrected: &Facts) -> Vec<String> {
-    let lost = released.difference(today);
-    lost.filter(|fact| !corrected.contains(*fact))
-        .cloned()
-        .collect()
+fn lost_facts(released: &Facts, today: &Facts) -> Vec<String> {
+    released.difference(today).cloned().collect()
 }
 
 /// The folders of all releases, as `tests/released/list` names them.
@@ -192,53 +189,46 @@ fn names_in(folder: &Path) -> Vec<String> {
     names.collect()
 }
 
-/// Released patterns of names in paths, and the one that has replaced them. It matches everything that they match.
-const NARROW_PATTERNS: [&str; 2] = ["^[!-~]{1,200}$", "^[A-Za-z0-9._:@/~*-]{1,200}$"];
-const PRINTABLE: &str = r"^[^\\x00-\\x1F\\x7F-\\x9F]{1,200}$";
-
-/// Returns the released facts of a file that are not true any more.
-fn lost_in(file: &str, facts: Parser, released: &Path, corrected: &Facts) -> Vec<String> {
-    let widen = |text: String, pattern| text.replace(pattern, PRINTABLE);
-    let released = read_compressed(released);
-    let released = facts(&NARROW_PATTERNS.into_iter().fold(released, widen));
+/// Returns the released facts of a file that are not true any more, as lines of `breaks.txt`.
+fn lost_in(file: &str, facts: Parser, released: &Path) -> Vec<String> {
+    let released = facts(&read_compressed(released));
     assert!(
         released.len() > 5,
         "{file} was not understood: {released:?}"
     );
     let today = facts(&read(&root().join(file)));
-    let lost = lost_facts(&released, &today, corrected);
-    let lost = lost.into_iter().map(|fact| format!("{file}: {fact}"));
-    lost.collect()
+    let lost = lost_facts(&released, &today).into_iter();
+    lost.map(|fact| format!("{file}: {}", fact.trim_end()))
+        .collect()
 }
 
 #[test]
-fn released_interfaces_still_work() {
-    let mut broken = Vec::new();
-    for release in releases() {
-        let corrected = std::fs::read_to_string(release.join("corrected.txt"));
-        let corrected = corrected.unwrap_or_default();
-        let corrected = corrected.lines().map(str::to_owned).collect();
-        let interface = release.join("interface");
-        for (page, facts) in PAGES {
-            let file = format!("docs/{page}");
-            let released = interface.join(format!("{}.gz", page.trim_start_matches("reference/")));
-            broken.extend(lost_in(&file, *facts, &released, &corrected));
-        }
-        let messages = interface.join("proto-v1");
-        for name in names_in(&messages) {
-            let file = format!("proto/v1/{}", name.trim_end_matches(".gz"));
-            broken.extend(lost_in(
-                &file,
-                proto_facts,
-                &messages.join(name),
-                &corrected,
-            ));
-        }
+fn the_interfaces_of_the_last_release_have_only_the_listed_breaks() {
+    let interface = releases().last().unwrap().join("interface");
+    let mut broken = Facts::new();
+    for (page, facts) in PAGES {
+        let released = interface.join(format!("{}.gz", page.trim_start_matches("reference/")));
+        broken.extend(lost_in(&format!("docs/{page}"), *facts, &released));
     }
+    let messages = interface.join("proto-v1");
+    for name in names_in(&messages) {
+        let file = format!("proto/v1/{}", name.trim_end_matches(".gz"));
+        broken.extend(lost_in(&file, proto_facts, &messages.join(name)));
+    }
+    let listed: Facts = read(&root().join("tests/released/breaks.txt"))
+        .lines()
+        .filter(|line| line.starts_with("docs/") || line.starts_with("proto/"))
+        .map(str::to_owned)
+        .collect();
+    let unlisted = lost_facts(&broken, &listed).join("\n");
     assert!(
-        broken.is_empty(),
-        "these released interfaces have changed:\n{}",
-        broken.join("\n")
+        unlisted.is_empty(),
+        "these facts are not true any more; if that is deliberate, add them to tests/released/breaks.txt:\n{unlisted}"
+    );
+    let unbroken = lost_facts(&listed, &broken).join("\n");
+    assert!(
+        unbroken.is_empty(),
+        "these lines of tests/released/breaks.txt are no breaks:\n{unbroken}"
     );
 }
 
@@ -254,27 +244,36 @@ fn the_list_names_every_release() {
     assert_eq!(folders, listed);
 }
 
-/// A copy would be compiled and run again. The data of each release needs its worker `office`, even if that has not changed.
 #[test]
-fn no_rust_program_differs_from_another_one_only_in_comments() {
-    let mut programs_by_code = BTreeMap::new();
-    for release in releases() {
-        let folder = release.join("client");
-        let names = names_in(&folder).into_iter();
-        for name in names.filter(|name| name != "office.rs") {
-            let program = folder.join(name);
-            let code: Vec<String> = read(&program)
-                .lines()
-                .filter(|line| !line.trim_start().starts_with("//"))
-                .map(str::to_owned)
-                .collect();
-            let earlier = programs_by_code.insert(code, program.clone());
-            assert_eq!(earlier, None, "delete {}", program.display());
+fn only_the_last_release_has_its_programs_and_interfaces() {
+    for release in releases().iter().rev().skip(1) {
+        for folder in ["client", "interface"].map(|name| release.join(name)) {
+            assert!(!folder.exists(), "delete {}", folder.display());
         }
     }
 }
 
-/// Release 0.1.1 prints the version 0.1.0. Since then, a message can name a release by its version.
+/// A release takes the workers that it lacks from the next one.
+#[test]
+fn no_worker_is_a_copy_of_the_one_in_the_next_release() {
+    let mut earlier_by_name = BTreeMap::new();
+    for release in releases() {
+        let folders = ["python", "typescript"].map(|name| release.join(name));
+        for folder in folders.iter().filter(|folder| folder.exists()) {
+            for name in names_in(folder) {
+                let worker = folder.join(&name);
+                if worker.is_file()
+                    && let Some(earlier) = earlier_by_name.insert(name, worker.clone())
+                {
+                    let is_copy = read(&earlier) == read(&worker);
+                    assert!(!is_copy, "delete {}", earlier.display());
+                }
+            }
+        }
+    }
+}
+
+/// Messages name a release by its version.
 #[test]
 fn this_version_is_not_that_of_a_release() {
     for release in releases() {
@@ -294,19 +293,17 @@ fn this_version_is_not_that_of_a_release() {
 fn a_changed_proto_field_is_found_and_a_new_one_is_allowed() {
     let message = |fields: &str| proto_facts(&format!("message Run {{ // a run\n{fields}\n}}"));
     let released = message("  string id = 1; // its id");
-    let lost = |today| lost_facts(&released, &today, &Facts::new()).len();
+    let lost = |today| lost_facts(&released, &today).len();
     assert_eq!(lost(message("  string id = 1;\n  string name = 2;")), 0);
     assert_eq!(lost(message("  string id = 2;")), 1);
     assert_eq!(lost(message("  uint64 id = 1;")), 1);
-    let corrected = &released;
-    assert!(lost_facts(&released, &Facts::new(), corrected).is_empty());
 }
 
 #[test]
 fn changed_flags_defaults_and_commands_are_found() {
     let command = |row: &str| command_line_facts(&format!("### holdfast run list\n{row}"));
     let released = command("| `--limit <LIMIT>` | At most (default 50) |\n  2  usage");
-    let lost = |today| lost_facts(&released, &today, &Facts::new()).len();
+    let lost = |today| lost_facts(&released, &today).len();
     let other_help = "| `--limit <LIMIT>` | No more than (default 50) |\n  2  misuse";
     assert_eq!(lost(command(other_help)), 0);
     let other_default = "| `--limit <LIMIT>` | At most (default 20) |\n  2  usage";
@@ -315,8 +312,8 @@ fn changed_flags_defaults_and_commands_are_found() {
     assert_eq!(lost(other_command), 3);
     let required = command("| `<NODE>` | A node |");
     let optional = command("| `[NODE]` | A node |");
-    assert_eq!(lost_facts(&required, &optional, &Facts::new()).len(), 0);
-    assert_eq!(lost_facts(&optional, &required, &Facts::new()).len(), 1);
+    assert_eq!(lost_facts(&required, &optional).len(), 0);
+    assert_eq!(lost_facts(&optional, &required).len(), 1);
 }
 
 #[test]
@@ -332,7 +329,7 @@ fn removed_fields_and_new_required_fields_are_found() {
         r#"{"id": {"type": "string", "description": "Its id"}}"#,
         r#"["id"]"#,
     );
-    let lost = |today| lost_facts(&released, &today, &Facts::new()).len();
+    let lost = |today| lost_facts(&released, &today).len();
     let with_new_field = r#"{"id": {"type": "string"}, "at": {}}"#;
     assert_eq!(lost(document(with_new_field, r#"["id"]"#)), 0);
     assert_eq!(lost(document(r#"{"at": {}}"#, r#"["id"]"#)), 1);
