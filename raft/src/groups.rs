@@ -256,7 +256,7 @@ impl<M: Machine> Groups<M> {
             incarnation: log.ident().incarnation,
         };
         let identity = Arc::new(Identity::new(this, reservation));
-        let peers = Peers::new(Arc::clone(&identity), settings.tls.clone());
+        let peers = Peers::new(Arc::clone(&identity), settings.tls.clone(), M::LEVEL_MIN);
         peers.hold_level(settings.holds_level);
         let (replicas, _) = watch::channel(Vec::new());
         let bounds = purge::LogBounds {
@@ -323,6 +323,14 @@ impl<M: Machine> Groups<M> {
     /// Asks the other nodes for their clocks, and leaves out those that do not answer.
     pub async fn read_clocks(&self) -> BTreeMap<NodeId, ClockReading> {
         clocks::read_all(&self.peers, self.environment.clock.as_ref()).await
+    }
+
+    /// Names a member whose release is too old to work with this node, and says what to do.
+    pub fn older_member(&self) -> Option<String> {
+        self.peers
+            .all()
+            .iter()
+            .find_map(|peer| peer.verify_release().err())
     }
 
     /// The nodes that hold the feature level, as far as they are up.

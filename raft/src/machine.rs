@@ -55,6 +55,8 @@ pub trait Machine: Send + Sized + 'static {
     /// What the leader has to read again after it lost an effect.
     type Dirty: Ord + Send + 'static;
 
+    /// The feature level that another node has to support. Nodes of older releases are refused.
+    const LEVEL_MIN: u32;
     /// The newest feature level that this build can apply. It can apply all earlier levels too.
     const LEVEL_MAX: u32;
 

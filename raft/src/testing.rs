@@ -81,7 +81,7 @@ pub fn commits_alone<M: Machine>(
             this: this.id,
             cluster: "test".to_owned(),
             profile,
-            peers: Peers::new(Arc::new(Identity::new(this, None)), None),
+            peers: Peers::new(Arc::new(Identity::new(this, None)), None, 0),
             log,
             state: Arc::new(state.clone()),
             pulses: Arc::new(Pulses::new(

@@ -136,9 +136,9 @@ pub(crate) fn append_from_wire(
 
 /// The commit of a request, unless only a later leader can know it.
 ///
-/// A deposed leader learns what its successor has committed. Nodes of early releases can still send one request then, with
-/// that commit beside the old vote. A follower that has not seen the new leader yet would apply entries of the old one that
-/// were never committed.
+/// A deposed leader learns what its successor has committed. If it still sent a request with that commit beside
+/// the old vote, a follower that has not seen the new leader yet would apply entries of the old one that were never
+/// committed.
 fn commit_known_to(vote: &CoreVote, commit: Option<CoreLogId>) -> Option<CoreLogId> {
     commit.filter(|commit| commit.leader_id <= vote.leader_id)
 }
@@ -203,7 +203,6 @@ pub(crate) fn vote_request_to_wire(
     }
 }
 
-/// The caller has to handle the flag `leadership_transfer`, which openraft does not have.
 pub(crate) fn vote_request_from_wire(
     request: wire::VoteRequest,
 ) -> Result<VoteRequest<Types>, Malformed> {
@@ -528,7 +527,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_candidate_of_a_transfer_sets_the_flag_that_release_0_3_0_reads() {
+    fn only_the_candidate_of_a_transfer_sets_the_flag_that_release_0_6_0_reads() {
         let mut request = VoteRequest::new(CoreVote::new(8, 1), None);
         assert!(!vote_request_to_wire(&request, pulse()).leadership_transfer);
         request.leadership_transfer_from = Some(vote());

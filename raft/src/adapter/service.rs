@@ -90,11 +90,8 @@ impl GroupService for Arc<Consensus> {
     }
 
     async fn vote(&self, request: wire::VoteRequest) -> Result<wire::VoteReply, Status> {
-        let is_transfer = request.leadership_transfer;
         let mut request = self.receive_vote_request(request)?;
-        if is_transfer {
-            self.authorize_transfer(&mut request).await;
-        }
+        self.authorize_transfer(&mut request).await;
         let reply = self.raft.vote(request).await.map_err(ended)?;
         Ok(codec::vote_reply_to_wire(&reply, self.pulses.own()))
     }

@@ -29,7 +29,6 @@ use tonic::{Code, Status};
 use holdfast_proto::peer as wire;
 use holdfast_proto::peer::snapshot_frame::Part;
 
-use self::frames::Source;
 use self::offers::{Offers, Transfer};
 use self::rate::RateLimit;
 use self::receive::Inboxes;
@@ -165,7 +164,7 @@ impl Transfers {
         let header = wire::SnapshotHeader {
             vote: Some(codec::vote_to_wire(&vote)),
             meta: Some(codec::meta_to_wire(&meta)),
-            format: source.format(),
+            format: frames::IN_PARTS,
             level: 0,
             running_digest: frames::digest_to_wire(running_digest),
         };
@@ -192,8 +191,8 @@ impl Transfers {
         Ok(SnapshotResponse::new(vote))
     }
 
-    /// Asks the receiver which parts it has kept. A receiver of an earlier release does not support this call, and gets
-    /// the whole snapshot. Returns `None` if the receiver has installed the snapshot, and only its reply was lost.
+    /// Asks the receiver which parts it has kept. Returns `None` if it has installed the snapshot, and only its reply
+    /// was lost.
     async fn open_source(
         &self,
         peer: &Peer,
@@ -201,9 +200,9 @@ impl Transfers {
         meta: &CoreSnapshotMeta,
         blocks: Box<Blocks>,
         transfer: &Transfer,
-    ) -> Result<Option<Source>, StreamingError<Types>> {
+    ) -> Result<Option<Box<PartReader>>, StreamingError<Types>> {
         let Some(last) = &meta.last_log_id else {
-            return Ok(Some(Source::Whole(blocks)));
+            return Err(unreachable("a snapshot without entries cannot be sent"));
         };
         let offer = frames::offer_to_wire(SnapshotId {
             last: our_log_id(last),
@@ -213,9 +212,6 @@ impl Transfers {
         let asking = grpc.list_kept_parts(addressed(offer, address.clone()));
         let kept = match tokio::time::timeout(CHECK_PARTS_TIMEOUT, asking).await {
             Ok(Ok(reply)) => reply.into_inner(),
-            Ok(Err(status)) if status.code() == Code::Unimplemented => {
-                return Ok(Some(Source::Whole(blocks)));
-            }
             Ok(Err(status)) => return Err(status_error(&status)),
             Err(_) => {
                 let why = "the receiver did not finish to check the parts that it has kept";
@@ -230,14 +226,14 @@ impl Transfers {
         let kept = kept.map_err(|status| status_error(&status))?;
         let part_bytes = self.part_bytes.load(Ordering::Relaxed);
         let reader = PartReader::new(*blocks, part_bytes, transfer.parts.clone(), kept);
-        Ok(Some(Source::Parts(Box::new(reader))))
+        Ok(Some(Box::new(reader)))
     }
 
     /// Reads the frames and queues them for the connection, at the shared rate.
     async fn read_frames(
         self: Arc<Self>,
         header: wire::SnapshotHeader,
-        mut source: Source,
+        mut source: Box<PartReader>,
         out: mpsc::Sender<wire::SnapshotFrame>,
         phase: watch::Sender<Phase>,
         sent_bytes: metrics::Counter,
@@ -250,7 +246,7 @@ impl Transfers {
         loop {
             let began = tokio::time::Instant::now();
             let read = crate::platform::blocking(move || {
-                let part = source.next_part();
+                let part = frames::next_part(&mut source);
                 let progress = source.progress();
                 (source, part, progress)
             });

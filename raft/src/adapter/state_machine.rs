@@ -23,9 +23,7 @@ use crate::adapter::types::{
 use crate::error::StorageFault;
 use crate::log::{LogBackend, wait_for_sync};
 use crate::machine::Machine;
-use crate::state::{
-    self, GroupState, PartStaging, SnapshotData, SnapshotId, SnapshotMeta, Staged, Staging,
-};
+use crate::state::{self, GroupState, PartStaging, SnapshotData, SnapshotId, SnapshotMeta, Staged};
 use crate::types::{GroupId, LogId, StoredEntry};
 
 /// How many entries the state thread gets at once. Reads and snapshots can run in between.
@@ -44,7 +42,6 @@ pub(crate) struct CommittedEntry {
 pub(crate) trait AnyState: Send + Sync + 'static {
     fn applied(&self) -> (Option<LogId>, Option<(LogId, bytes::Bytes)>);
     fn apply(&self, entries: Vec<CommittedEntry>) -> BoxFuture<'static, Result<(), StorageFault>>;
-    fn stage(&self) -> BoxFuture<'static, Result<Staging, StorageFault>>;
     /// Blocks the thread.
     fn stage_parts(&self, id: SnapshotId) -> Result<PartStaging, StorageFault>;
     fn snapshot(&self) -> BoxFuture<'static, Result<(SnapshotMeta, SnapshotData), StorageFault>>;
@@ -73,13 +70,6 @@ impl<M: Machine> AnyState for GroupState<M> {
             }),
         };
         Self::apply(self, entries.into_iter().map(typed).collect())
-    }
-
-    fn stage(&self) -> BoxFuture<'static, Result<Staging, StorageFault>> {
-        let state = self.clone();
-        let staging = crate::platform::blocking(move || state.stage());
-        let failed = |cause| StorageFault::io("beginning to receive a snapshot", cause);
-        async move { staging.await.map_err(failed)? }.boxed()
     }
 
     fn stage_parts(&self, id: SnapshotId) -> Result<PartStaging, StorageFault> {

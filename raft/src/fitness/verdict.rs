@@ -32,7 +32,7 @@ impl Slowness {
     }
 }
 
-/// What the working nodes have measured. A node of an older release has an empty report, and counts as quick in the stages
+/// What the working nodes have measured. A node with an empty report counts as quick in the stages
 /// that only it could measure.
 pub(crate) struct Reports(pub(crate) BTreeMap<NodeId, Vec<Delay>>);
 
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_of_an_older_release_are_judged_by_the_probes_of_the_others() {
+    fn nodes_with_an_empty_report_are_judged_by_the_probes_of_the_others() {
         let beside_old_nodes = |mut reports: Reports| {
             reports
                 .0

@@ -17,7 +17,7 @@ use holdfast_proto::peer::reserve_reply::Result as Reserved;
 
 use crate::error::StorageFault;
 use crate::machine::Machine;
-use crate::peer::connections::{FIRST_LEVEL, client, endpoint};
+use crate::peer::connections::{client, endpoint};
 use crate::peer::identity::{InvalidIdentity, Member, NodeRef, Reservation};
 use crate::platform;
 use crate::restored::Restored;
@@ -237,6 +237,11 @@ impl<M: Machine> Groups<M> {
                 found.id.0, id.0
             )));
         }
+        if reply.level < M::LEVEL_MIN {
+            return Err(FormError::Refused(format!(
+                "the node at {address} runs a release that is too old to work with this one; start the release of this node there"
+            )));
+        }
         let api_address = node.api_address.clone().unwrap_or(reply.api_address);
         let member = Member {
             incarnation: found.incarnation,
@@ -258,7 +263,7 @@ impl<M: Machine> Groups<M> {
             member,
             reservation,
             has_log: reply.has_log,
-            level: reply.level.max(FIRST_LEVEL),
+            level: reply.level,
             restored,
         })
     }

@@ -185,7 +185,9 @@ pub(super) async fn remember_regularly<M: Machine>(groups: Arc<Groups<M>>) {
     }
 }
 
-/// What `peer` knows about `this` node. `None`: it does not reply. A node of an earlier release knows nothing.
+/// What `peer` knows about `this` node. `None`: it does not reply.
+///
+/// The reply also shows whether the release of the peer is too old. So that is known before any election with it.
 async fn ask(peer: &Peer, this: NodeRef) -> Option<wire::Progress> {
     let request = wire::ProbeRequest {
         from: Some(this.to_wire()),
@@ -194,8 +196,9 @@ async fn ask(peer: &Peer, this: NodeRef) -> Option<wire::Progress> {
     let mut grpc = peer.consensus();
     let call = grpc.probe(Request::new(request));
     let reply = tokio::time::timeout(REPLY_TIMEOUT, call).await.ok()?;
-    let known = reply.ok()?.into_inner().caller_progress;
-    Some(known.unwrap_or_default())
+    let reply = reply.ok()?.into_inner();
+    peer.record_level(reply.level);
+    Some(reply.caller_progress.unwrap_or_default())
 }
 
 /// Fails if `peer` knows that this node has come further than its data folder, which has `found`.

@@ -109,12 +109,8 @@ mod tests {
 
     #[test]
     fn a_node_belongs_to_the_cluster_of_its_seeds_if_that_calls_it_as_a_member() {
-        // Nodes of the first release do not report their level.
-        for level in [0, 2] {
-            let seed = wire::ProbeReply { level, ..seed() };
-            let right = choose_right_cluster(&own(), 1, Some(SHOP), &[seed]);
-            assert_eq!(right.as_deref(), Some("shop"));
-        }
+        let right = choose_right_cluster(&own(), 1, Some(SHOP), &[seed()]);
+        assert_eq!(right.as_deref(), Some("shop"));
     }
 
     #[test]

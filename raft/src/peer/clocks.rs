@@ -30,7 +30,7 @@ pub(crate) async fn read_all(peers: &Peers, own: &dyn Clock) -> BTreeMap<NodeId,
     join_all(calls).await.into_iter().flatten().collect()
 }
 
-/// Every release answers a new `Watch` call with a pulse at once. Later pulses have an unknown delay.
+/// A node answers a new `Watch` call with a pulse at once. Later pulses have an unknown delay.
 pub(crate) async fn read(peer: &Peer, own: &dyn Clock) -> Option<ClockReading> {
     let request = addressed(wire::WatchRequest {}, peer.address(GroupId(0)).ok()?);
     let asked_at_ms = own.mono_ms();

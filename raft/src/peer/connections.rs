@@ -42,9 +42,6 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// count as a flood, and close the connection. This is enough for 256 groups until the keepalive gives up.
 const CANCELLED_CALLS_MAX: usize = 16_384;
 
-/// The feature level of a node of the first release, which does not report one.
-pub(crate) const FIRST_LEVEL: u32 = 1;
-
 /// Another node.
 pub(crate) struct Peer {
     pub(crate) node: NodeRef,
@@ -59,6 +56,10 @@ pub(crate) struct Peer {
     starts: AtomicU64,
     /// Whether the node was recovered as a cluster of its own although this one worked (`groups::split_cluster`).
     is_split_off: AtomicBool,
+    /// The feature level that the node has to support.
+    level_min: u32,
+    /// Whether it has reported a lower level. Kept when the connection ends, until the node reports another one.
+    is_too_old: AtomicBool,
     /// How long the node takes to answer the probes of this one (`fitness::probes`).
     pub(crate) network: Meter,
     pub(crate) api: Meter,
@@ -88,6 +89,7 @@ impl Peer {
         node: NodeRef,
         member: Member,
         tls: Option<&Arc<NodeTls>>,
+        level_min: u32,
     ) -> Result<Self, tonic::transport::Error> {
         let consensus = platform::connect_lazy(&endpoint(&member.peer_address)?, tls);
         let bulk = platform::connect_lazy(&endpoint(&member.peer_address)?, tls);
@@ -101,6 +103,8 @@ impl Peer {
             reported: Mutex::default(),
             starts: AtomicU64::default(),
             is_split_off: AtomicBool::default(),
+            level_min,
+            is_too_old: AtomicBool::default(),
             network: Meter::default(),
             api: Meter::default(),
         })
@@ -119,11 +123,40 @@ impl Peer {
         self.reported.lock().clock_offset_ms = i64::try_from(offset).ok();
     }
 
+    /// Notes the newest feature level that the node supports, which decides whether this node works with it.
+    pub(crate) fn record_level(&self, level: u32) {
+        let was_too_old = self
+            .is_too_old
+            .swap(level < self.level_min, Ordering::Relaxed);
+        if !was_too_old && let Err(why) = self.verify_release() {
+            tracing::error!("{why}");
+        }
+    }
+
+    /// Fails if the node runs a release that this one refuses. The error says what to do.
+    pub(crate) fn verify_release(&self) -> Result<(), String> {
+        if !self.is_too_old.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        Err(format!(
+            "node {} runs a release that is too old to work with node {}, which needs feature level {}; stop all nodes, and start \
+             the new release on each of them",
+            self.node.id.0,
+            self.identity.this().id.0,
+            self.level_min
+        ))
+    }
+
+    /// A node that is too old does not count as connected.
     pub(crate) fn record_pulse(&self, pulse: &NodePulse, own: &dyn Clock) {
+        self.record_level(pulse.level);
+        if self.is_too_old.load(Ordering::Relaxed) {
+            return;
+        }
         self.record_clock(pulse.wall_ms, own);
         {
             let mut reported = self.reported.lock();
-            reported.level = Some(pulse.level.max(FIRST_LEVEL));
+            reported.level = Some(pulse.level);
             reported.holds_level = pulse.holds_level;
             reported.disk_space = pulse.disk_space();
             reported.delays.clone_from(&pulse.delays);
@@ -173,8 +206,14 @@ impl Peer {
         client(self.bulk.clone())
     }
 
-    /// The metadata of a call to this node about `group`.
+    /// The metadata of a `Watch` call. It also goes to a node that is too old, because it shows when that was upgraded.
+    pub(crate) fn watch_address(&self) -> Result<MetadataValue<Binary>, Status> {
+        self.identity.address(self.node, GroupId(0))
+    }
+
+    /// The metadata of a call to this node about `group`. Fails if the node is too old.
     pub(crate) fn address(&self, group: GroupId) -> Result<MetadataValue<Binary>, Status> {
+        self.verify_release().map_err(Status::failed_precondition)?;
         if let Some(address) = self.addresses.read().get(&group) {
             return Ok(address.clone());
         }
@@ -217,6 +256,8 @@ pub(crate) fn server() -> tonic::transport::Server {
 pub(crate) struct Peers {
     identity: Arc<Identity>,
     tls: Option<Arc<NodeTls>>,
+    /// The feature level that the other nodes have to support.
+    level_min: u32,
     all: RwLock<BTreeMap<NodeId, Arc<Peer>>>,
     changes: tokio::sync::watch::Sender<u64>,
     /// Whether an operator holds the feature level on this node, which the others have to know.
@@ -231,11 +272,16 @@ pub(crate) struct Peers {
 }
 
 impl Peers {
-    pub(crate) fn new(identity: Arc<Identity>, tls: Option<Arc<NodeTls>>) -> Arc<Self> {
+    pub(crate) fn new(
+        identity: Arc<Identity>,
+        tls: Option<Arc<NodeTls>>,
+        level_min: u32,
+    ) -> Arc<Self> {
         let (changes, _) = tokio::sync::watch::channel(0);
         Arc::new(Self {
             identity,
             tls,
+            level_min,
             all: RwLock::default(),
             changes,
             holds_level: tokio::sync::watch::Sender::new(false),
@@ -263,7 +309,7 @@ impl Peers {
             incarnation: member.incarnation,
         };
         let (identity, tls) = (Arc::clone(&self.identity), self.tls.as_ref());
-        let peer = Peer::new(identity, node, member.clone(), tls)?;
+        let peer = Peer::new(identity, node, member.clone(), tls, self.level_min)?;
         if let Some(previous) = self.find(id).filter(|previous| previous.node == node) {
             let starts = previous.starts.load(Ordering::Relaxed);
             peer.starts.store(starts, Ordering::Relaxed);
@@ -429,6 +475,9 @@ impl Peers {
             return self.stopped.borrow().get(&group).cloned();
         }
         let peer = self.find(node)?;
+        if let Err(why) = peer.verify_release() {
+            return Some(why);
+        }
         if peer.is_split_off() {
             let by = self.identity.this().id;
             return Some(StorageFault::MajorityWorked { by }.to_string());
@@ -461,7 +510,7 @@ mod tests {
             incarnation: Uuid::nil(),
         };
         let other = NodeId(2);
-        let peers = Peers::new(Arc::new(Identity::new(this, None)), None);
+        let peers = Peers::new(Arc::new(Identity::new(this, None)), None, 4);
         let member = Member {
             peer_address: "127.0.0.1:1".to_owned(),
             ..Member::default()

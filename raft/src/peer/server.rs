@@ -162,6 +162,9 @@ impl Service {
         let connection = call.extensions().get::<ConnectionHandle>().cloned();
         let connection = connection.ok_or_else(|| Status::internal("no connection"))?;
         self.verify_name(verified.from, connection.credentials())?;
+        if let Some(peer) = self.peers.find(verified.from.id) {
+            peer.verify_release().map_err(Status::permission_denied)?;
+        }
         let sender = Sender {
             node: verified.from.id,
             connection,

@@ -22,7 +22,7 @@ use crate::environment::Clock;
 use crate::peer::connections::{Peer, Peers};
 use crate::peer::identity::addressed;
 use crate::platform;
-use crate::types::{GroupId, NodeId};
+use crate::types::NodeId;
 
 /// How often a node sends its clock to the nodes that watch it.
 pub(crate) const PULSE_EVERY: Duration = Duration::from_millis(500);
@@ -128,7 +128,7 @@ enum WatchEnd {
 }
 
 async fn watch_until_end(peer: &Peer, clock: &dyn Clock) -> WatchEnd {
-    let Ok(address) = peer.address(GroupId(0)) else {
+    let Ok(address) = peer.watch_address() else {
         return WatchEnd::NotConnected(None);
     };
     let call = peer

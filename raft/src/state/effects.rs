@@ -231,6 +231,7 @@ mod tests {
             *effect
         }
 
+        const LEVEL_MIN: u32 = 1;
         const LEVEL_MAX: u32 = 1;
     }
 

@@ -1,4 +1,4 @@
-//! Tests of calls between nodes: for another node or cluster, from an earlier release, or to a node that stalls.
+//! Tests of calls between nodes: for another node or cluster, from a candidate, or to a node that stalls.
 
 use std::time::Duration;
 
@@ -164,8 +164,7 @@ async fn heartbeats_that_were_cancelled_while_a_node_stalled_do_not_close_its_co
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_candidate_of_release_0_3_0_gets_votes_during_a_lease_only_if_the_current_leader_has_asked_it()
- {
+async fn a_candidate_gets_votes_during_a_lease_only_if_the_current_leader_has_asked_it() {
     let options = NodeOptions {
         profile: crate::LONG_LEASE,
         ..NodeOptions::default()
@@ -186,9 +185,9 @@ async fn a_candidate_of_release_0_3_0_gets_votes_during_a_lease_only_if_the_curr
         let reply = with_timeout(peer.vote(request(message, Some(&address)))).await;
         reply.unwrap().into_inner().granted
     };
-    let transfer = |new_term| wire::VoteRequest {
+    let asked_in = |asking_term| wire::VoteRequest {
         vote: Some(wire::Vote {
-            term: new_term,
+            term: term + 1,
             node: 3,
             committed: false,
         }),
@@ -198,16 +197,22 @@ async fn a_candidate_of_release_0_3_0_gets_votes_during_a_lease_only_if_the_curr
             index,
         }),
         leadership_transfer: true,
+        transfer_from: Some(wire::Vote {
+            term: asking_term,
+            node: 1,
+            committed: true,
+        }),
         ..wire::VoteRequest::default()
     };
     let ordinary = wire::VoteRequest {
         leadership_transfer: false,
-        ..transfer(term + 1)
+        transfer_from: None,
+        ..asked_in(term)
     };
     assert!(!is_granted(ordinary).await, "no leader has asked");
     assert!(
-        !is_granted(transfer(term)).await,
+        !is_granted(asked_in(term - 1)).await,
         "an earlier leader has asked"
     );
-    assert!(is_granted(transfer(term + 1)).await);
+    assert!(is_granted(asked_in(term)).await);
 }

@@ -221,6 +221,7 @@ impl Machine for Register {
         *effect
     }
 
+    const LEVEL_MIN: u32 = 1;
     const LEVEL_MAX: u32 = 1;
 }
 

@@ -1,7 +1,7 @@
 //! Starts an election at once after the process of the leader has died, or if the leader is unfit and does not hand over.
 //!
 //! The follower that notices this asks the other voters how long their logs are, and tells the one with the longest
-//! to start an election. Both are calls that every release answers: a pre-vote, and a transfer of the leadership.
+//! to start an election. The two calls are a pre-vote, and a transfer of the leadership.
 //!
 //! # Why it is safe
 //!

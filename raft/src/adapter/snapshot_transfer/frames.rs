@@ -9,51 +9,19 @@ use holdfast_proto::peer::snapshot_frame::Part;
 use crate::adapter::codec;
 use crate::adapter::types::{core_log_id, our_log_id};
 use crate::error::StorageFault;
-use crate::state::{
-    Block, Blocks, KeptPart, PartEnd, PartReader, Piece, Progress, SnapshotId, Trailer,
-};
+use crate::state::{Block, KeptPart, PartEnd, PartReader, Piece, SnapshotId, Trailer};
 
-/// The format of the first release: all blocks belong together, and an interrupted transfer begins again.
-pub(super) const WHOLE: u32 = 1;
-/// The blocks are divided into parts, which the receiver keeps.
+/// The only format: the blocks are divided into parts, which the receiver keeps.
 pub(super) const IN_PARTS: u32 = 2;
 
-/// Reads the frames behind the header. Blocking.
-pub(super) enum Source {
-    Whole(Box<Blocks>),
-    Parts(Box<PartReader>),
-}
-
-impl Source {
-    pub(super) fn format(&self) -> u32 {
-        match self {
-            Self::Whole(_) => WHOLE,
-            Self::Parts(_) => IN_PARTS,
-        }
-    }
-
-    /// Returns the next frame, or `None` if rows were only compared. The trailer is the last one.
-    pub(super) fn next_part(&mut self) -> Result<Option<Part>, StorageFault> {
-        Ok(Some(match self {
-            Self::Whole(blocks) => match blocks.next_block()? {
-                Some(block) => Part::Block(block_to_wire(block)),
-                None => Part::Trailer(trailer_to_wire(&blocks.trailer())),
-            },
-            Self::Parts(reader) => match reader.next_piece()? {
-                Piece::Compared => return Ok(None),
-                Piece::Block(block) => Part::Block(block_to_wire(block)),
-                Piece::PartEnd(end) => Part::PartEnd(part_to_wire(&end.rows, end.table)),
-                Piece::Trailer(trailer) => Part::Trailer(trailer_to_wire(&trailer)),
-            },
-        }))
-    }
-
-    pub(super) fn progress(&self) -> Progress {
-        match self {
-            Self::Whole(blocks) => blocks.progress(),
-            Self::Parts(reader) => reader.progress(),
-        }
-    }
+/// Reads the next frame behind the header, or `None` if rows were only compared. The trailer is the last one. Blocking.
+pub(super) fn next_part(reader: &mut PartReader) -> Result<Option<Part>, StorageFault> {
+    Ok(match reader.next_piece()? {
+        Piece::Compared => None,
+        Piece::Block(block) => Some(Part::Block(block_to_wire(block))),
+        Piece::PartEnd(end) => Some(Part::PartEnd(part_to_wire(&end.rows, end.table))),
+        Piece::Trailer(trailer) => Some(Part::Trailer(trailer_to_wire(&trailer))),
+    })
 }
 
 fn block_to_wire(block: Block) -> wire::SnapshotBlock {

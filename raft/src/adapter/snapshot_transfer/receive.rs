@@ -11,14 +11,14 @@ use holdfast_proto::peer as wire;
 use holdfast_proto::peer::snapshot_frame::Part;
 
 use super::frames::{
-    self, IN_PARTS, WHOLE, block_from_wire, kept_to_wire, part_end_from_wire, trailer_from_wire,
+    self, IN_PARTS, block_from_wire, kept_to_wire, part_end_from_wire, trailer_from_wire,
 };
 use super::{PROGRESS_TIMEOUT, Transfers};
 use crate::adapter::codec;
 use crate::adapter::state_machine::{AnyState, core_meta, our_meta};
 use crate::adapter::types::{CoreSnapshot, CoreVote};
 use crate::error::StorageFault;
-use crate::state::{PartStaging, SnapshotData, SnapshotId, SnapshotMeta, Staged, Staging};
+use crate::state::{PartStaging, SnapshotData, SnapshotId, SnapshotMeta, Staged};
 use crate::types::GroupId;
 
 /// The parts of the snapshots that a group receives.
@@ -110,23 +110,17 @@ impl Transfers {
         let vote = codec::vote_from_wire(header.vote).map_err(|cause| invalid(&cause))?;
         let meta = codec::meta_from_wire(header.meta).map_err(|cause| invalid(&cause))?;
         let meta: SnapshotMeta = our_meta(&meta);
-        let staged = match header.format {
-            WHOLE => receive_blocks(state.as_ref(), frames).await?,
-            IN_PARTS => {
-                let running_digest = frames::digest_from_wire(&header.running_digest)?;
-                let last = meta.last.ok_or_else(frames::no_last_entry)?;
-                let id = SnapshotId {
-                    last,
-                    running_digest,
-                };
-                self.receive_parts(group, state, id, frames).await?
-            }
-            format => {
-                return Err(Status::failed_precondition(format!(
-                    "the snapshot has format {format}, this build supports {WHOLE} and {IN_PARTS}"
-                )));
-            }
+        if header.format != IN_PARTS {
+            return Err(Status::failed_precondition(format!(
+                "the snapshot has format {}, this build supports only {IN_PARTS}",
+                header.format
+            )));
+        }
+        let id = SnapshotId {
+            last: meta.last.ok_or_else(frames::no_last_entry)?,
+            running_digest: frames::digest_from_wire(&header.running_digest)?,
         };
+        let staged = self.receive_parts(group, state, id, frames).await?;
         let meta = core_meta(meta).map_err(|cause| invalid(&cause))?;
         let snapshot = SnapshotData::Staged(staged);
         Ok((vote, openraft::Snapshot { meta, snapshot }))
@@ -194,36 +188,6 @@ fn opened(staging: &mut Option<PartStaging>) -> Result<&mut PartStaging, Storage
 
 fn no_parts() -> StorageFault {
     StorageFault::io("receiving a snapshot", "its parts are closed")
-}
-
-/// Receives a snapshot of the first release, which has no parts.
-async fn receive_blocks(
-    state: &dyn AnyState,
-    mut frames: Streaming<wire::SnapshotFrame>,
-) -> Result<Staged, Status> {
-    let mut staging: Staging = state.stage().await.map_err(|fault| cannot_store(&fault))?;
-    loop {
-        match next_part(&mut frames).await? {
-            Some(Part::Block(block)) => {
-                let write = crate::platform::blocking(move || {
-                    let written = staging.write(&block_from_wire(block));
-                    (staging, written)
-                });
-                let (back, written) = write.await.map_err(|panic| invalid(&panic))?;
-                written.map_err(|fault| cannot_store(&fault))?;
-                staging = back;
-            }
-            Some(Part::Trailer(trailer)) => {
-                let trailer = trailer_from_wire(&trailer)?;
-                let finish = crate::platform::blocking(move || staging.finish(&trailer));
-                let finished = finish.await.map_err(|panic| invalid(&panic))?;
-                return finished.map_err(|fault| cannot_store(&fault));
-            }
-            Some(Part::PartEnd(_)) => return Err(Status::invalid_argument("an unexpected part")),
-            Some(Part::Header(_)) => return Err(Status::invalid_argument("a second header")),
-            None => return Err(Status::aborted("the snapshot ended without its trailer")),
-        }
-    }
 }
 
 async fn next_part(frames: &mut Streaming<wire::SnapshotFrame>) -> Result<Option<Part>, Status> {

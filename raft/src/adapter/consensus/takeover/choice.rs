@@ -24,8 +24,7 @@ pub(super) struct Voter {
 
 impl Voter {
     /// The longest log is best. Among equal logs, a slow voter comes last, and so does one with much to apply, since it
-    /// could not lead before that is done. Then the lowest id is best, which is also the first to try if it has
-    /// release 0.2.0.
+    /// could not lead before that is done. Then the lowest id is best.
     fn rank(&self) -> impl Ord + use<> {
         let last = self.last.map_or(0, |id| id.index);
         let is_ready = last.saturating_sub(self.applied) <= BACKLOG_MAX;
@@ -172,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_candidate_with_a_shorter_log_as_in_release_0_2_0_is_followed_by_another_election() {
+    fn a_candidate_with_a_shorter_log_is_followed_by_another_election() {
         let longer = candidate(2, 901);
         assert_eq!(choose_among(3, &[longer, candidate(3, 900)]), elect(longer));
     }
