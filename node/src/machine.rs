@@ -136,13 +136,14 @@ impl Machine for Engine {
     type Effect = Effect;
     type Dirty = Dirty;
 
+    const LEVEL_MIN: u32 = levels::OLDEST_SERVED.0;
     const LEVEL_MAX: u32 = levels::NEWEST.0;
 
     fn encode(proposal: &Proposal) -> Encoded {
         match proposal {
             Proposal::Command(command) => Encoded::Item(log::encode_command(command)),
             Proposal::BecomeLeader(claim) => Encoded::Entry(log::encode(&Entry {
-                // Every replica can apply the first level. The level of the group does not fall by this.
+                // This keeps the stored level, because only a batch runs the hooks of a rising one.
                 level: levels::FIRST,
                 body: Body::BecomeLeader(claim.clone()),
             })),

@@ -13,7 +13,7 @@ pub mod watchers;
 use std::{
     sync::{
         Arc,
-        atomic::{AtomicU32, AtomicU64, AtomicUsize},
+        atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering},
     },
     time::Duration,
 };
@@ -32,6 +32,7 @@ use holdfast_scheduler::{
     explain::{Queues, VisitPartition},
     ids::{LimitName, PartitionId, RequestId, RunId, SerialKey, SessionId, Ticket},
     leader::Claims,
+    levels,
     memory_indexes::{MemoryIndexes, UsedSlots},
     rows::{Fault, ReadRows, TypedRows},
     time::Timestamp,
@@ -73,6 +74,8 @@ pub struct Partition {
     pub indexes: Arc<RwLock<MemoryIndexes>>,
     /// Why the leader task cannot read the rows of this replica. It tries again every second.
     pub read_fault: Mutex<Option<Fault>>,
+    /// Set once the rows are known to have a level that is served. A level never falls.
+    has_served_level: AtomicBool,
     pub input_shapes: Arc<InputShapes>,
     pub clock: Arc<GroupClock>,
     pub streams: Streams,
@@ -120,6 +123,25 @@ impl Partition {
     /// applied.
     pub fn is_led_here(&self) -> bool {
         self.clock.epoch().is_some()
+    }
+
+    /// Whether the rows of this replica have reached `levels::OLDEST_SERVED`. Rows that cannot be read count as served, so
+    /// that calls report that fault.
+    pub fn is_served(&self) -> bool {
+        if self.has_served_level.load(Ordering::Relaxed) {
+            return true;
+        }
+        let Ok(row) = self.replica.look(|rows| SnapshotRows(rows).partition()) else {
+            return true;
+        };
+        let is_served = row.unwrap_or_default().level >= levels::OLDEST_SERVED;
+        self.has_served_level.fetch_or(is_served, Ordering::Relaxed);
+        is_served
+    }
+
+    /// The lease term of a worker that attaches now.
+    pub fn offered_term_ms(&self) -> u64 {
+        self.lease_term_ms.load(Ordering::Relaxed)
     }
 
     /// Waits until this node acts as leader, if it was elected a moment ago.
@@ -369,6 +391,12 @@ impl Partitions {
             .iter()
             .find(|partition| partition.number == id.0)
             .cloned()
+    }
+
+    /// Whether this node has partitions, and serves all of them.
+    pub fn are_served(&self) -> bool {
+        let partitions = self.0.read();
+        !partitions.is_empty() && partitions.iter().all(|partition| partition.is_served())
     }
 
     /// The partition that owns this run.

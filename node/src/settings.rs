@@ -25,7 +25,7 @@ use std::{
     time::Duration,
 };
 
-use holdfast_proto::{address, tls::Files};
+use holdfast_proto::tls::Files;
 use holdfast_raft::{LogRetention, Profile, log::Durability, platform::Users};
 use holdfast_scheduler::entry::KeyHash;
 
@@ -44,6 +44,8 @@ pub enum Source {
     /// An environment variable, by name.
     Environment(String),
     Flag,
+    /// A file in which the data folder keeps the value.
+    Kept(PathBuf),
     /// The cluster has set the value for all nodes.
     Cluster,
 }
@@ -52,7 +54,7 @@ impl fmt::Display for Source {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Default => f.write_str("default"),
-            Self::File(path) => write!(f, "file {}", path.display()),
+            Self::File(path) | Self::Kept(path) => write!(f, "file {}", path.display()),
             Self::Environment(name) => write!(f, "environment {name}"),
             Self::Flag => f.write_str("flag"),
             Self::Cluster => f.write_str("the cluster"),
@@ -143,10 +145,9 @@ pub struct Settings {
     sources: Sources,
     /// The values before those of the cluster were applied.
     own_sources: Sources,
-    /// Describes the values that can be read in several ways. They have to be corrected, but a node starts with them.
+    /// Describes the stored values and paths that can be read in several ways. They have to be corrected, but a node starts
+    /// with them.
     pub unclear: Vec<String>,
-    /// The warnings about numbers that are read as seconds.
-    without_unit: Vec<String>,
 }
 
 /// Each value as text, with its source.
@@ -293,7 +294,6 @@ impl Settings {
             sources: BTreeMap::new(),
             own_sources: BTreeMap::new(),
             unclear: Vec::new(),
-            without_unit: Vec::new(),
             ..settings.clone()
         };
         without_sources(self) == without_sources(other)
@@ -306,21 +306,11 @@ impl Settings {
         !requires_tls && (is_reachable(self.listen.api) || is_reachable(self.listen.peer))
     }
 
-    /// Describes the values that cannot work, but do not prevent a start, and the settings for tests that are on.
+    /// Describes the values that may not mean what they should, and the settings for tests that are on.
     pub fn warnings(&self) -> Vec<String> {
-        let advertised = [
-            ("advertise.api", &self.advertise.api, address::API_PORT),
-            ("advertise.peer", &self.advertise.peer, address::PEER_PORT),
-        ];
-        let advertised = advertised.into_iter().filter_map(|(name, value, port)| {
-            let refused = address::parse_reachable(value.as_deref()?, port).err()?;
-            Some(format!("{name}: {refused}"))
-        });
-        advertised
-            .chain(self.useless_seeds())
-            .chain(self.unclear.clone())
-            .chain(self.without_unit.clone())
-            .chain(self.useless_tls_settings())
+        self.unclear
+            .iter()
+            .cloned()
             .chain(self.useless_log_filter())
             .chain(self.settings_for_tests())
             .collect()
@@ -351,39 +341,11 @@ impl Settings {
         [demo, show, clock, tap, unsynced].into_iter().flatten()
     }
 
-    /// With an explicit `tls.mode = off`, the other values may be there for later.
-    fn useless_tls_settings(&self) -> Option<String> {
-        let values = self.sources.iter().filter(|(name, (value, source))| {
-            name.starts_with("tls.") && !value.is_empty() && *source != Source::Default
-        });
-        let names: Vec<&str> = values.map(|(name, _)| *name).collect();
-        if names.is_empty() || names.contains(&"tls.mode") {
-            return None;
-        }
-        let names = names.join(", ");
-        Some(format!(
-            "{names}: no effect without tls.mode, so connections are not encrypted; set tls.mode = require, or accept while you change a cluster to TLS"
-        ))
-    }
-
     fn useless_log_filter(&self) -> Option<String> {
         let (value, _) = self.sources.get("telemetry.log")?;
         let unknown = log_filter::unknown_words(value).next()?;
         Some(format!(
             "telemetry.log: {unknown:?} is taken for a module; the levels are error, warn, info, debug and trace"
-        ))
-    }
-
-    fn useless_seeds(&self) -> Option<String> {
-        let seeds = self.seeds.iter();
-        let useless = seeds.filter(|seed| address::parse(seed, address::PEER_PORT).is_err());
-        let useless: Vec<String> = useless.map(|seed| format!("{seed:?}")).collect();
-        if useless.is_empty() {
-            return None;
-        }
-        let useless = useless.join(", ");
-        Some(format!(
-            "cluster.seeds: {useless} cannot be used; expected peer addresses with commas between them, such as 10.0.0.1:7101,10.0.0.2:7101"
         ))
     }
 

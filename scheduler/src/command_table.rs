@@ -13,8 +13,8 @@ use crate::{
         MoveRun, PauseWorkflow, PeopleChange, RampVersion, RepairEntity, RestartRun, RetryNow,
         ScheduleChange, SetLimit, StatedOutcome,
     },
-    ids::{Digest, FeatureLevel, Name, RequestId, RunId, Version},
-    large_payload, levels,
+    ids::{Digest, Name, RequestId, RunId, Version},
+    large_payload,
     values::{cause_mark::Mark, cluster_call::ClusterPart},
 };
 
@@ -163,16 +163,16 @@ impl RunAction {
         Self::Delete,
     ];
 
-    /// Its name, how a repeat is recognized, what it does to the space of the cluster, and since when nodes know it.
+    /// Its name, how a repeat is recognized, and what it does to the space of the cluster.
     #[rustfmt::skip]
-    fn row(self) -> (&'static str, Option<CallKind>, Growth, FeatureLevel) {
+    fn row(self) -> (&'static str, Option<CallKind>, Growth) {
         match self {
-            Self::Cancel => ("cancel", Some(CallKind::Cancel), Growth::Relief, levels::FIRST),
-            Self::Terminate => ("terminate", Some(CallKind::Terminate), Growth::Relief, levels::FIRST),
-            Self::Pause => ("pause", Some(CallKind::Pause), Growth::Relief, levels::FIRST),
-            Self::Resume => ("resume", Some(CallKind::Resume), Growth::Change, levels::FIRST),
+            Self::Cancel => ("cancel", Some(CallKind::Cancel), Growth::Relief),
+            Self::Terminate => ("terminate", Some(CallKind::Terminate), Growth::Relief),
+            Self::Pause => ("pause", Some(CallKind::Pause), Growth::Relief),
+            Self::Resume => ("resume", Some(CallKind::Resume), Growth::Change),
             // Nothing of the run may be remembered. Its ID cannot be used again, so a repeat has no effect anyway.
-            Self::Delete => ("delete", None, Growth::Relief, levels::DELETION_BY_HAND),
+            Self::Delete => ("delete", None, Growth::Relief),
         }
     }
 
@@ -181,17 +181,13 @@ impl RunAction {
         self.row().0
     }
 
-    pub fn level(self) -> FeatureLevel {
-        self.row().3
-    }
-
     pub fn command(self, change: ChangeRun) -> ClientCommand {
         ClientCommand::ChangeRun(self, change)
     }
 }
 
 fn of_change(action: RunAction, change: &ChangeRun) -> CommandInfo<'_> {
-    let (name, kind, growth, _) = action.row();
+    let (name, kind, growth) = action.row();
     let choice = change.choice.map(|choice| match choice {
         Choice::SameAs(number) => format!("same as leftover {number}"),
         Choice::New => "as a new effect".to_owned(),

@@ -94,7 +94,6 @@ pub struct ErrorReport {
 impl ErrorReport {
     /// Checks the newest runs. Of the filter, only the workflow and the reader count.
     pub fn read<R: ReadRows + ?Sized>(rows: &R, filter: &Filter) -> Result<Self, Fault> {
-        let has_retrying_index = views::has_retrying_index(rows)?;
         let (mut report, mut checked) = (Self::default(), BTreeSet::new());
         let mut marks = Marks {
             rows,
@@ -104,8 +103,7 @@ impl ErrorReport {
             let mut ids = views::newest_of_class(rows, class, max + 1)?;
             let mut unmarked = 0;
             // Earlier failures are an addition, because they need no attention.
-            let is_addition =
-                class == StatusClass::Completed || class == StatusClass::Live && has_retrying_index;
+            let is_addition = matches!(class, StatusClass::Completed | StatusClass::Live);
             report.has_more |= !is_addition && ids.len() > max;
             ids.truncate(max);
             ids.retain(|id| checked.insert(id.clone()));

@@ -20,7 +20,7 @@ use crate::{
     commands::leases::room::places_of,
     effect::Needs,
     entry::Work,
-    ids::{LimitName, Name, OperationNo, Protocol, RunId, SerialKey, SessionId, Ticket, Version},
+    ids::{LimitName, Name, OperationNo, RunId, SerialKey, SessionId, Ticket, Version},
     memory_indexes::{MemoryIndexes, UsedSlots},
     reply::End,
     rows::{Fault, ReadRows, TypedRows},
@@ -295,16 +295,11 @@ fn explain_missing_driver<R: ReadRows + ?Sized>(
         Some(workflow) if run.version == Version::PENDING => workflow.version_for(&run.id),
         Some(_) | None => run.version,
     };
-    let any_protocol = Needs::Workflow(name.clone(), version, Protocol::FIRST);
-    Ok(if !is_served(rows, &any_protocol)? {
+    let needs = Needs::Workflow(name.clone(), version, run.journal.protocol);
+    Ok(if !is_served(rows, &needs)? {
         let advice = versions::advise_rollout(rows, run, version)?;
         format!(
             "no worker serves {name}@v{version} on queue {queue} (waiting for {waited}){advice}"
-        )
-    } else if !is_served(rows, &run.driver_needs())? {
-        format!(
-            "waiting for {waited} for a worker of a newer release: the journal needs worker protocol {}, which no worker of {name}@v{version} supports",
-            run.journal.protocol
         )
     } else if !run.worker_failures.refused_by.is_empty() {
         format!(

@@ -20,13 +20,13 @@ use crate::{
     },
     entry::{EntityRepair, HandledRequest, StateChange},
     ids::{OperationNo, PayloadId, Protocol, RunId},
-    reply::{JournalRow, Outcome, Rejected},
+    reply::{JournalRow, Outcome},
     rows::{Fault, ReadRows, TypedRows},
 };
 
 /// The first byte of a reference. Neither JSON nor the output of a codec begins with it.
 pub const MARK: u8 = 1;
-/// Workers of an older protocol cannot receive large payloads.
+/// The protocol that a journal with large payloads needs.
 pub const PROTOCOL: Protocol = Protocol(3);
 
 impl PayloadId {
@@ -117,28 +117,6 @@ pub fn take_parts(command: &mut ClientCommand) -> Vec<StorePart> {
         part.of_client = of_client;
     }
     parts
-}
-
-/// Leaves steps whose outputs need parts to a person. This is for workers of an older protocol, which would send a
-/// refused output again and again.
-pub fn mark_unsure_if_large(command: &mut ClientCommand) {
-    let outcomes: Vec<&mut AttemptOutcome> = match command {
-        ClientCommand::Report(report) => vec![&mut report.result.outcome],
-        ClientCommand::Advance(advance) => {
-            let results = advance.results.iter_mut();
-            results.map(|result| &mut result.outcome).collect()
-        }
-        _ => return,
-    };
-    for outcome in outcomes {
-        if let AttemptOutcome::Done(output) = outcome
-            && output.len() > INLINE_PAYLOAD_BYTES_MAX
-        {
-            let refused = Rejected::payload_too_large("the output", output.len());
-            let why = format!("the step is done, but its output cannot be recorded: {refused}");
-            *outcome = AttemptOutcome::Unsure(why);
-        }
-    }
 }
 
 fn take_output(run: &RunId, outcome: &mut AttemptOutcome, parts: &mut Vec<StorePart>) {
@@ -349,22 +327,6 @@ mod tests {
             assert_eq!(take_parts(&mut command), []);
             assert_eq!(output(command).len(), size);
         }
-    }
-
-    #[test]
-    fn a_step_of_an_older_worker_with_a_large_output_is_left_to_a_person() {
-        let mut fits = report(vec![b'1'; INLINE_PAYLOAD_BYTES_MAX].into());
-        mark_unsure_if_large(&mut fits);
-        assert_eq!(output(fits).len(), INLINE_PAYLOAD_BYTES_MAX);
-        let mut exceeds = report(vec![b'1'; INLINE_PAYLOAD_BYTES_MAX + 1].into());
-        mark_unsure_if_large(&mut exceeds);
-        let ClientCommand::Report(report) = exceeds else {
-            unreachable!("it is still a report")
-        };
-        let AttemptOutcome::Unsure(why) = report.result.outcome else {
-            panic!("the output was accepted, or the step has failed")
-        };
-        assert!(why.contains("262145 exceeds"), "{why}");
     }
 
     #[test]

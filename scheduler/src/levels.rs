@@ -1,13 +1,21 @@
-//! Feature levels: the replicated behaviour that all members of a partition support.
+//! Feature levels: the rules by which `apply` turns log entries into rows.
 //!
-//! Replicas of two releases apply the same log and must write the same rows. So every change to a row, a reply or a stored
-//! text is a rule in this file, whose name says what it changes. It holds only once the partition has reached its level:
-//! `context.level >= levels::LATE_REPORTS`. The leader raises the partition's level when every member supports the next
-//! one. From then on an older release refuses the partition's data; until then members can return to the older release.
+//! Each release has one level, whose meaning never changes. Numbers 2 and 3 were never released. An entry carries the level
+//! under which it was proposed, and the level of a partition is the highest one that it has applied.
 //!
-//! Each release has one level, whose meaning never changes. Numbers 2 and 3 were never released. Only this file and tests
-//! name the levels of releases. What workers request, such as maps or folds, needs no rule of its own, because the protocol
-//! that they get follows from the level.
+//! **Old levels are replayed, and never served.** Old data consists of rows, and of entries that are not in the rows yet.
+//! Those entries mean what their release made of them, so the rules up to `OLDEST_SERVED` are frozen as the format of old
+//! logs. Only `apply` checks them. The first batch of a leader raises a partition to `OLDEST_SERVED`, and a node serves no
+//! call before that. So code outside of `apply` can rely on all of these rules, although it still finds rows that were
+//! written without them.
+//!
+//! **Replicas of the last two releases apply the same log, and must write the same rows.** So every change to a row, a
+//! reply or a stored text is a new rule at the end of this file, whose name says what it changes. It holds only once the
+//! partition has reached its level: `context.level >= levels::LATE_REPORTS`. The leader raises the partition to `NEWEST`
+//! when every member supports it. From then on the previous release refuses the data; until then members can return to it.
+//! A node must not propose a command, or a field, of a new rule before that.
+//!
+//! Only this file and tests name the levels of releases.
 //!
 //! These texts are stored, so they cannot be reworded without a new level:
 //! - outcomes and cancellations in the journal (`JournalRow`), and the last error of a step (`Attempts`);
@@ -31,20 +39,17 @@ pub const RELEASE_0_3_0: FeatureLevel = FeatureLevel(6);
 pub const RELEASE_0_4_0: FeatureLevel = FeatureLevel(7);
 pub const RELEASE_0_5_0: FeatureLevel = FeatureLevel(8);
 pub const RELEASE_0_6_0: FeatureLevel = FeatureLevel(9);
+pub const RELEASE_0_7_0: FeatureLevel = FeatureLevel(10);
 
-/// The level that every release supports.
+/// The oldest level that this release replays, and that of a partition without entries.
 pub const FIRST: FeatureLevel = RELEASE_0_1_0;
+/// The oldest level that this release serves: that of the previous release. Nodes refuse peers that do not support it.
+pub const OLDEST_SERVED: FeatureLevel = RELEASE_0_6_0;
 /// The newest level that this release supports.
-pub const NEWEST: FeatureLevel = RELEASE_0_6_0;
+pub const NEWEST: FeatureLevel = RELEASE_0_7_0;
 
 // The rules of release 0.1.1.
 
-/// The cluster has API keys.
-pub const API_KEYS: FeatureLevel = RELEASE_0_1_1;
-/// The changes that are made with keys or certificates are recorded.
-pub const AUDIT_RECORDS: FeatureLevel = RELEASE_0_1_1;
-/// The cluster has settings.
-pub const CLUSTER_SETTINGS: FeatureLevel = RELEASE_0_1_1;
 /// Calls are remembered for a day by key, kind and run, and not in the row of the run.
 pub const CALLS_IN_OWN_ROWS: FeatureLevel = RELEASE_0_1_1;
 /// Calls that change the cluster are remembered for a day. If no command makes the change, nodes send `RememberCall`.
@@ -61,20 +66,6 @@ pub const UNUSED_RUN_REPLACED: FeatureLevel = RELEASE_0_1_1;
 pub const SIGNAL_DIGESTS: FeatureLevel = RELEASE_0_1_1;
 /// Sessions record their worker protocol, and runs the protocol that their journal needs.
 pub const PROTOCOLS_RECORDED: FeatureLevel = RELEASE_0_1_1;
-/// Attempts save values for later attempts (`SaveValue`).
-pub const SAVED_VALUES: FeatureLevel = RELEASE_0_1_1;
-/// Workers without a stream ask for steps.
-pub const HTTP_WORKERS: FeatureLevel = RELEASE_0_1_1;
-/// Schedules start runs (`ChangeSchedule`, `RunSchedule`).
-pub const SCHEDULES: FeatureLevel = RELEASE_0_1_1;
-/// A share of the new runs takes another version.
-pub const RAMPS: FeatureLevel = RELEASE_0_1_1;
-/// Workers check whether their code fits the journals of open runs.
-pub const DEPLOY_CHECKS: FeatureLevel = RELEASE_0_1_1;
-/// Runs move to another version.
-pub const MOVES: FeatureLevel = RELEASE_0_1_1;
-/// Versions are retired.
-pub const RETIRED_VERSIONS: FeatureLevel = RELEASE_0_1_1;
 /// Runs are restarted, and finished runs keep what a restart from a step needs.
 pub const RESTARTS: FeatureLevel = RELEASE_0_1_1;
 /// A run that ends deletes the journals and inputs of its two oldest generations before this one, and retention deletes a
@@ -90,8 +81,6 @@ pub const READY_FROM_START_TIME: FeatureLevel = RELEASE_0_1_1;
 pub const SERIAL_KEYS_AND_PRIORITIES: FeatureLevel = RELEASE_0_1_1;
 /// Large payloads are stored in parts (`StorePart`).
 pub const LARGE_PAYLOADS: FeatureLevel = RELEASE_0_1_1;
-/// Reported outputs have a maximum depth.
-pub const OUTPUT_DEPTH_LIMIT: FeatureLevel = RELEASE_0_1_1;
 /// Journals describe the values that workflows expect from people and from other workers.
 pub const SHAPES_IN_JOURNAL: FeatureLevel = RELEASE_0_1_1;
 /// A version has the newest description of its input, even if a worker of another queue sends it.
@@ -147,10 +136,6 @@ pub const SLOW_LIMITS_SKIP_STAGES: FeatureLevel = RELEASE_0_1_1;
 pub const CLOCK_JUMPS: FeatureLevel = RELEASE_0_2_0;
 /// Run IDs, serial keys, and the names of limits, queues and attributes can be any printable text.
 pub const WIDE_NAMES: FeatureLevel = RELEASE_0_2_0;
-/// API keys can have the role `starter`.
-pub const STARTER_ROLE: FeatureLevel = RELEASE_0_2_0;
-/// The cluster can have a log filter for all nodes.
-pub const CLUSTER_LOG_FILTER: FeatureLevel = RELEASE_0_2_0;
 /// A child run that has completed undoes its steps if its parent does not complete.
 pub const COMPLETED_CHILDREN_UNDONE: FeatureLevel = RELEASE_0_2_0;
 /// A restarted run takes over the result of a child that a person has repaired.
@@ -159,8 +144,6 @@ pub const REPAIRED_CHILDREN_ADOPTED: FeatureLevel = RELEASE_0_2_0;
 pub const CHILDREN_WAIT_FOR_WORKFLOW: FeatureLevel = RELEASE_0_2_0;
 /// A run whose journal does not fit the code of a worker goes to another one, and is quarantined only if there is none.
 pub const DIVERGED_RUNS_MOVE: FeatureLevel = RELEASE_0_2_0;
-/// New runs withdraw what their functions drop after a race.
-pub const DROPPED_OPERATIONS_WITHDRAWN: FeatureLevel = RELEASE_0_2_0;
 /// The report of a worker that was lost counts as long as no other attempt has begun.
 pub const LATE_REPORTS: FeatureLevel = RELEASE_0_2_0;
 /// A step that must not be repeated fails after the loss of its worker if its retry policy says so.
@@ -171,8 +154,6 @@ pub const LOST_WORKERS_REWORDED: FeatureLevel = RELEASE_0_2_0;
 pub const LARGE_ITEM_OUTPUTS: FeatureLevel = RELEASE_0_2_0;
 /// Runs have warnings about what their functions request after a cancellation.
 pub const WARNINGS_WHILE_ENDING: FeatureLevel = RELEASE_0_2_0;
-/// A run restarts from what has failed, and keeps its other results.
-pub const RESTARTS_FROM_FAILURE: FeatureLevel = RELEASE_0_2_0;
 /// The journal of a new generation says how its run had failed.
 pub const EARLIER_FAILURES_NOTED: FeatureLevel = RELEASE_0_2_0;
 /// Runs keep the generation before a restart.
@@ -183,14 +164,6 @@ pub const RETENTION_PER_WORKFLOW: FeatureLevel = RELEASE_0_2_0;
 pub const DELETION_BY_HAND: FeatureLevel = RELEASE_0_2_0;
 /// An attempt whose condition is not met yet is no failure.
 pub const NOT_YET_IS_NO_FAILURE: FeatureLevel = RELEASE_0_2_0;
-/// Waits accept failures as answers, and fail without heartbeats.
-pub const FAILURES_AS_ANSWERS: FeatureLevel = RELEASE_0_2_0;
-/// Schedules have intervals with a first time, and fill the time of a run into its input.
-pub const SCHEDULE_TEMPLATES_AND_FIRST_TIMES: FeatureLevel = RELEASE_0_2_0;
-/// Schedules are updated.
-pub const SCHEDULE_UPDATES: FeatureLevel = RELEASE_0_2_0;
-/// After an outage, one command has all times of a schedule that are due.
-pub const CATCH_UP_IN_ONE_COMMAND: FeatureLevel = RELEASE_0_2_0;
 /// Workflows count their runs that fail in a row.
 pub const WORKFLOW_FAILURES_COUNTED: FeatureLevel = RELEASE_0_2_0;
 /// A step whose last attempt has panicked fails with `PANICKED`.
@@ -206,8 +179,6 @@ pub const FAILED_ATTEMPTS_KEPT: FeatureLevel = RELEASE_0_2_0;
 
 /// Workflows receive requests and reply to them (`SendRequest`), and runs have streams (`Emit`).
 pub const REQUESTS_AND_STREAMS: FeatureLevel = RELEASE_0_3_0;
-/// A client can wait until a view changes.
-pub const WAITS_FOR_VIEWS: FeatureLevel = RELEASE_0_3_0;
 /// A run is quarantined as soon as only workers are left whose code does not fit its journal.
 pub const REFUSED_RUNS_QUARANTINED: FeatureLevel = RELEASE_0_3_0;
 /// A run that moves to another version forgets the workers that have refused it.
@@ -230,10 +201,6 @@ pub const TRACEBACKS_KEPT: FeatureLevel = RELEASE_0_3_0;
 pub const FIRST_FAILED_ATTEMPTS_KEPT: FeatureLevel = RELEASE_0_3_0;
 /// Runs are counted by the minute in which they end (`EndedRuns`).
 pub const ENDED_RUNS_COUNTED: FeatureLevel = RELEASE_0_3_0;
-/// Limits can apply to the whole cluster (`LimitShare`).
-pub const CLUSTER_LIMITS: FeatureLevel = RELEASE_0_3_0;
-/// Clusters with several partitions have schedules.
-pub const SCHEDULES_WITH_PARTITIONS: FeatureLevel = RELEASE_0_3_0;
 /// A run whose ID only looks like that of a child is not deleted with the supposed parent.
 pub const IDS_LIKE_CHILDREN: FeatureLevel = RELEASE_0_3_0;
 
@@ -259,24 +226,8 @@ pub const RESTART_CONTINUES_STOPPED: FeatureLevel = RELEASE_0_4_0;
 pub const FULL_QUEUE_ADMITS_AWAITED: FeatureLevel = RELEASE_0_4_0;
 /// Waits that begin together get their signals and requests in the order of their arrival.
 pub const ORDER_OF_ARRIVAL: FeatureLevel = RELEASE_0_4_0;
-/// API keys can have the role `client`.
-pub const CLIENT_ROLE: FeatureLevel = RELEASE_0_4_0;
-/// Groups of an identity provider have roles, and people have sessions.
-pub const SIGN_IN: FeatureLevel = RELEASE_0_4_0;
-/// The console may send the header `holdfast-session`.
-pub const SESSION_HEADER: FeatureLevel = RELEASE_0_4_0;
-/// Partitions remember which log entries they have lost (`LostEntries`).
-pub const LOST_ENTRIES_RECORDED: FeatureLevel = RELEASE_0_4_0;
-/// Leaders stay in a preferred site.
-pub const PREFERRED_SITE: FeatureLevel = RELEASE_0_4_0;
-/// The setting `raft.profile` can be `region`.
-pub const REGION_PROFILE: FeatureLevel = RELEASE_0_4_0;
-/// Leases have the longer term of the profile `wan`.
-pub const LONGER_WAN_LEASES: FeatureLevel = RELEASE_0_4_0;
 /// Runs have tenants, which take turns at limits. Children and the entities that a run creates inherit its tenant.
 pub const TENANTS: FeatureLevel = RELEASE_0_4_0;
-/// Sessions can have a capacity. Steps wait for room without a place at their limits, or move to other workers.
-pub const WORKER_CAPACITY: FeatureLevel = RELEASE_0_4_0;
 /// An ending run is paused while a step takes too long to stop.
 pub const SLOW_STOPS_PAUSE: FeatureLevel = RELEASE_0_4_0;
 /// Starts with a serial key can have a rule for overlaps.
@@ -294,8 +245,6 @@ pub const DEAD_LETTERS: FeatureLevel = RELEASE_0_5_0;
 pub const MISTAKE_AFTER_EFFECT_HELD: FeatureLevel = RELEASE_0_5_0;
 /// What runs drop is recorded and reported.
 pub const LOSSES: FeatureLevel = RELEASE_0_5_0;
-/// Handlers start workflows with their commits.
-pub const STARTS_WITH_COMMIT: FeatureLevel = RELEASE_0_5_0;
 /// An entity has a warning if it starts a detached child that has run before.
 pub const REPEATED_CHILD_WARNING: FeatureLevel = RELEASE_0_5_0;
 /// A run has a warning if a request has taken effect whose reply it has not seen.
@@ -318,8 +267,6 @@ pub const REQUEST_SPANS: FeatureLevel = RELEASE_0_5_0;
 pub const EFFECT_QUARANTINES_AT_ONCE: FeatureLevel = RELEASE_0_5_0;
 /// Notices leave out the details of a failure.
 pub const NOTICES_WITHOUT_DETAILS: FeatureLevel = RELEASE_0_5_0;
-/// The session of a person has a name for display.
-pub const DISPLAY_NAMES: FeatureLevel = RELEASE_0_5_0;
 /// A run that gets another version in the command that ends it is listed under that version.
 pub const LAST_VERSION_INDEXED: FeatureLevel = RELEASE_0_5_0;
 /// The output of a late report is stored before its run resumes.
@@ -355,13 +302,7 @@ pub const LIMITS_FOLLOW_WORKERS: FeatureLevel = RELEASE_0_6_0;
 pub const MISSING_ROLLOUT_WARNING: FeatureLevel = RELEASE_0_6_0;
 /// A partition can have `bounds::SCHEDULES_MAX` schedules.
 pub const MANY_SCHEDULES: FeatureLevel = RELEASE_0_6_0;
-/// Workflows can be paused (`PauseWorkflow`).
-pub const PAUSED_WORKFLOWS: FeatureLevel = RELEASE_0_6_0;
 /// Sessions and failures have the builds of their workers. Partitions remember builds and rollouts.
 pub const BUILDS: FeatureLevel = RELEASE_0_6_0;
-/// The leader records the durations of runs and attempts (`RecordDurations`).
-pub const DURATIONS: FeatureLevel = RELEASE_0_6_0;
-/// People can mark causes of errors (`MarkCause`).
-pub const CAUSE_MARKS: FeatureLevel = RELEASE_0_6_0;
 /// Reasons and notes are stored as facts, and not as sentences (`Reason`, `Note`).
 pub const FACTS_IN_ROWS: FeatureLevel = RELEASE_0_6_0;

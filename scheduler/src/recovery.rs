@@ -15,7 +15,6 @@ use crate::{
     apply_context::ApplyContext,
     commands::leases::expire_leases::end_session_at_once,
     ids::{LogIndex, Name, SessionId},
-    levels,
     memory_indexes::MemoryIndexes,
     rows::{Fault, Key, Row, Rows, TypedRows},
     steps::{self, StepFilter, StepView},
@@ -100,13 +99,11 @@ fn sign_people_out<R: Rows>(rows: &mut R) -> Result<(), Fault> {
 /// Remembers that the entries after `last_kept` are lost, so that readers learn it if they come with such a position.
 pub fn record_loss<R: Rows>(rows: &mut R, last_kept: LogIndex) -> Result<(), Fault> {
     let mut partition = rows.partition()?.unwrap_or_default();
-    if partition.level >= levels::LOST_ENTRIES_RECORDED {
-        partition.lost.push(LostEntries {
-            after: last_kept.0,
-            next_epoch: None,
-        });
-        rows.put(Key::Partition, Row::Partition(partition));
-    }
+    partition.lost.push(LostEntries {
+        after: last_kept.0,
+        next_epoch: None,
+    });
+    rows.put(Key::Partition, Row::Partition(partition));
     Ok(())
 }
 

@@ -61,7 +61,6 @@ pub use self::{
 };
 pub(crate) use self::{
     open_operations::{open_step, open_undo},
-    run_indexes::has_retrying_index,
     run_lists::newest_of_class,
 };
 

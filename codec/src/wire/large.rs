@@ -7,53 +7,10 @@ use prost::Message;
 
 use holdfast_proto::v1::{self, intent, outcome, to_worker::Message as ToWorker};
 use holdfast_scheduler::{
-    entry::{Advance, ClientCommand, CompleteStep, OperationKind, StatedOutcome},
     ids::{PayloadId, RunId},
     large_payload,
     rows::{Fault, ReadRows},
 };
-
-use super::{BadRequest, requests::payload};
-
-/// Refuses payloads of a client that have to be stored in parts. All replicas have to know them first.
-pub fn verify_inline(command: &ClientCommand) -> Result<(), BadRequest> {
-    match command {
-        ClientCommand::Start(start) => {
-            payload("input", start.input.clone())?;
-            if let Some((_, _, bytes)) = &start.signal {
-                payload("signal.payload", bytes.clone())?;
-            }
-        }
-        ClientCommand::Signal(signal) => {
-            payload("payload", signal.payload.clone())?;
-        }
-        ClientCommand::AnswerWait(answer) => {
-            payload("the answer", answer.payload.clone())?;
-        }
-        ClientCommand::CompleteStep(CompleteStep {
-            outcome: StatedOutcome::Done(output),
-            ..
-        }) => {
-            payload("output", output.clone())?;
-        }
-        _ => {}
-    }
-    Ok(())
-}
-
-/// Refuses inputs of steps and the output of a run that a worker of an older protocol cannot send. Such a worker starts
-/// no child runs and folds nothing.
-pub fn verify_inline_operations(advance: &Advance) -> Result<(), BadRequest> {
-    for operation in &advance.operations {
-        let (field, bytes) = match &operation.kind {
-            OperationKind::Step(step) => ("a step's input", &step.input),
-            OperationKind::Complete(output) => ("the run's output", output),
-            _ => continue,
-        };
-        payload(field, bytes.clone())?;
-    }
-    Ok(())
-}
 
 /// The size that a row of the journal has once its payloads are restored.
 pub fn restored_size(row: &v1::JournalRow) -> usize {

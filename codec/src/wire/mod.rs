@@ -27,7 +27,6 @@ pub mod streams;
 pub mod trouble;
 pub mod views;
 pub mod waits;
-pub mod wide_names;
 
 use std::fmt::Write as _;
 
@@ -150,7 +149,7 @@ pub fn idempotency_key(
         ];
         return format!("{namespace}:{}{suffix}", hex_digest(&parts));
     }
-    if wide_names::is_wide_id(run.as_str()) {
+    if !run.as_str().bytes().all(|byte| byte.is_ascii_graphic()) {
         let run = encoded_id(run.as_str());
         return format!("{namespace}:{run}:u{generation}:{operation}{suffix}");
     }

@@ -184,7 +184,7 @@ pub struct StepOutputs(BTreeMap<String, String>);
 
 impl StepOutputs {
     pub fn of(hello: &v1::Hello) -> Self {
-        // A worker of an older release describes no outputs.
+        // A worker does not have to describe its outputs.
         let outputs = hello.step_outputs.iter().cloned();
         let outputs = outputs.chain(iter::repeat(String::new()));
         Self(hello.steps.iter().cloned().zip(outputs).collect())
@@ -270,7 +270,6 @@ fn expected_output<R: ReadRows + ?Sized>(
 pub struct ExpectedOutput {
     /// `None` if it is unknown what the workflow function expects.
     shape: Option<Shape>,
-    has_depth_limit: bool,
 }
 
 impl ExpectedOutput {
@@ -280,22 +279,17 @@ impl ExpectedOutput {
         let Some(run) = run.filter(|run| run.step(report.result.operation).is_some()) else {
             return Ok(None); // an undo
         };
-        // Below this level, a step cannot be left to a person.
-        let level = rows.partition()?.map_or(levels::FIRST, |group| group.level);
         Ok(Some(Self {
             shape: expected_output(rows, &run, report.result.operation)?,
-            has_depth_limit: level >= levels::OUTPUT_DEPTH_LIMIT,
         }))
     }
 
     /// Says why the workflow function cannot deserialize the output.
     pub fn check(self, output: &[u8]) -> Result<(), UnreadablePayload> {
-        if self.has_depth_limit {
-            json::check_depth(output).map_err(|why| UnreadablePayload {
-                field: "output".to_owned(),
-                why,
-            })?;
-        }
+        json::check_depth(output).map_err(|why| UnreadablePayload {
+            field: "output".to_owned(),
+            why,
+        })?;
         check_output(self.shape, output)
     }
 }
@@ -343,19 +337,16 @@ mod tests {
     use holdfast_proto::shape::Kind;
     use holdfast_scheduler::{
         entry::{StepResult, StepSpec},
-        ids::{FeatureLevel, Fence, Generation, Seq, StepKey, Version},
+        ids::{Fence, Generation, Seq, StepKey, Version},
         rows::{Key, MemRows, Row, Rows},
         time::Timestamp,
-        values::{
-            run::{PartitionRow, VersionRow},
-            step::Step,
-        },
+        values::{run::VersionRow, step::Step},
     };
 
     use super::*;
 
-    /// A run with one open step, in a group of this level.
-    fn rows_with_step(run: &RunId, level: FeatureLevel) -> MemRows {
+    /// A run with one open step.
+    fn rows_with_step(run: &RunId) -> MemRows {
         let name = |text| Name::new(text).unwrap();
         let version = VersionRow {
             name: name("order"),
@@ -377,20 +368,15 @@ mod tests {
         let mut order = Run::new(run.clone(), Generation(1), &version, Timestamp(0));
         let step = Step::new(&step, Seq(0), Timestamp(0));
         order.add_open_operation(OperationNo(0), key, OpenKind::Step(Arc::new(step)));
-        let group = PartitionRow {
-            level,
-            ..PartitionRow::default()
-        };
         let mut rows = MemRows::default();
         rows.put(Key::Run(run.clone()), Row::Run(Arc::new(order)));
-        rows.put(Key::Partition, Row::Partition(group));
         rows
     }
 
     #[test]
     fn a_step_whose_output_is_nested_too_deeply_is_left_to_a_person() {
         let run = RunId::new("order-7").unwrap();
-        let reported = |level, depth: usize| {
+        let reported = |depth: usize| {
             let output = "[".repeat(depth) + &"]".repeat(depth);
             let mut report = Report {
                 run: run.clone(),
@@ -402,19 +388,17 @@ mod tests {
                     has_read_key: false,
                 },
             };
-            let rows = rows_with_step(&run, level);
+            let rows = rows_with_step(&run);
             mark_unsure_if_unreadable(&rows, &mut report).unwrap();
             report.result.outcome
         };
         let too_deep = json::DEPTH_MAX + 1;
-        let accepted = reported(levels::NEWEST, json::DEPTH_MAX);
+        let accepted = reported(json::DEPTH_MAX);
         assert!(matches!(accepted, AttemptOutcome::Done(_)));
-        let AttemptOutcome::Unsure(why) = reported(levels::NEWEST, too_deep) else {
+        let AttemptOutcome::Unsure(why) = reported(too_deep) else {
             panic!("the output was recorded")
         };
         assert!(why.contains("nested 101 levels deep"), "{why}");
-        let older = reported(levels::RELEASE_0_1_0, too_deep);
-        assert!(matches!(older, AttemptOutcome::Done(_)), "{older:?}");
     }
 
     #[test]
@@ -427,15 +411,15 @@ mod tests {
     }
 
     #[test]
-    fn a_worker_of_an_older_release_accepts_every_output() {
+    fn a_worker_that_describes_no_outputs_accepts_every_output() {
         let hello = |step_outputs| v1::Hello {
             steps: vec!["pay".to_owned()],
             step_outputs,
             ..v1::Hello::default()
         };
         let pay = Name::new("pay").unwrap();
-        let older = StepOutputs::of(&hello(vec![])).shape(&pay);
-        assert_eq!(older, Some(Shape::default()));
+        let undescribed = StepOutputs::of(&hello(vec![])).shape(&pay);
+        assert_eq!(undescribed, Some(Shape::default()));
         let text = Shape::of([Kind::String]);
         let described = StepOutputs::of(&hello(vec![text.text()]));
         assert_eq!(described.shape(&pay), Some(text));

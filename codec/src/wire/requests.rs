@@ -402,7 +402,7 @@ pub fn attach(hello: &v1::Hello, protocol: Protocol) -> Checked<Attach> {
             version(workflow.version)?,
         );
         if let Some(entity) = &workflow.entity {
-            entities.push((name.clone(), version, entity_spec(entity, protocol)?));
+            entities.push((name.clone(), version, entity_spec(entity)?));
         }
         workflows.push((name, version));
     }
@@ -431,7 +431,7 @@ pub fn attach(hello: &v1::Hello, protocol: Protocol) -> Checked<Attach> {
         steps,
         limits,
         slots: hello.slots,
-        capacity: capacity(hello, protocol)?,
+        capacity: capacity(hello),
         build: build(&hello.build)?,
         protocol,
     })
@@ -446,15 +446,9 @@ fn build(text: &str) -> Checked<Option<Name>> {
     Ok(Some(Name::from_stored(&build)))
 }
 
-fn capacity(hello: &v1::Hello, protocol: Protocol) -> Checked<Option<Capacity>> {
-    if hello.capacity == 0 {
-        return Ok(None);
-    }
-    if protocol < Protocol::ENTITIES {
-        return Err(invalid("capacity", "needs protocol 7"));
-    }
+fn capacity(hello: &v1::Hello) -> Option<Capacity> {
     let share = share(hello.share.unwrap_or_default());
-    Ok(Some(Capacity::undivided(hello.capacity).with_newest(share)))
+    (hello.capacity > 0).then(|| Capacity::undivided(hello.capacity).with_newest(share))
 }
 
 pub fn share(share: v1::Share) -> Share {
@@ -464,10 +458,7 @@ pub fn share(share: v1::Share) -> Share {
     }
 }
 
-fn entity_spec(entity: &v1::EntityRegistration, protocol: Protocol) -> Checked<EntitySpec> {
-    if protocol < Protocol::ENTITIES {
-        return Err(invalid("workflows.entity", "entities need protocol 7"));
-    }
+fn entity_spec(entity: &v1::EntityRegistration) -> Checked<EntitySpec> {
     let handlers = entity
         .handlers
         .iter()

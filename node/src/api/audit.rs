@@ -36,7 +36,7 @@ pub fn log_change(partition: &Partition, change: &str) {
 pub async fn record_change(partition: &Partition, change: String) {
     log_change(partition, &change);
     let command = audited(partition, ClientCommand::RecordChange(change));
-    // Without a record, the command does nothing, and an older release may not know it.
+    // Without a record, the command does nothing.
     if !matches!(command, Command::Audited(_)) {
         return;
     }

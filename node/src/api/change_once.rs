@@ -17,10 +17,8 @@ use holdfast_raft::Freshness;
 use holdfast_scheduler::{
     commands::calls::idempotency::{digest, find_cluster_call},
     entry::{ClientCommand, RememberCall},
-    ids::{Digest, FeatureLevel, Name, RequestId},
-    levels,
+    ids::{Digest, Name, RequestId},
     reply::Rejected,
-    rows::{Fault, TypedRows},
     values::cluster_call::{CallTarget, ClusterCall, ClusterPart, FirstReply},
 };
 
@@ -70,11 +68,9 @@ impl Api {
         let (Some(call), Some(partition)) = (node_change.0, partition) else {
             return Ok(Response::new(change.await?.reply));
         };
-        let first = match self.find_first(&partition, &call).await {
-            Ok((level, first)) if level >= levels::CLUSTER_CALLS_REMEMBERED => first,
-            // Older releases cannot remember it, and a replica that cannot be read must not prevent its own
-            // replacement.
-            Ok(_) | Err(_) => return Ok(Response::new(change.await?.reply)),
+        let Ok(first) = self.find_first(&partition, &call).await else {
+            // A replica that cannot be read must not prevent its own replacement.
+            return Ok(Response::new(change.await?.reply));
         };
         if let Some(first) = first {
             return first_reply(first, call).map(Response::new);
@@ -87,17 +83,14 @@ impl Api {
         Ok(Response::new(reply))
     }
 
-    /// The feature level, and the first request with this key if the cluster remembers it.
+    /// The first request with this key if the cluster remembers it.
     async fn find_first(
         &self,
         partition: &Partition,
         call: &RememberCall,
-    ) -> Result<(FeatureLevel, Option<ClusterCall>), Status> {
+    ) -> Result<Option<ClusterCall>, Status> {
         let command = ClientCommand::RememberCall(call.clone());
-        let find = move |rows: &SnapshotRows<'_, '_>| -> Result<_, Fault> {
-            let level = rows.partition()?.unwrap_or_default().level;
-            Ok((level, find_cluster_call(rows, &command)?))
-        };
+        let find = move |rows: &SnapshotRows<'_, '_>| find_cluster_call(rows, &command);
         let newest = self.read(partition, Freshness::Linear, find.clone()).await;
         let (found, _) = match newest {
             Ok(newest) => newest,
@@ -145,9 +138,6 @@ impl Api {
     ) -> Result<Response<v1::RememberCallReply>, Status> {
         let partition = self.partitions.get(FIRST_PARTITION);
         let partition = partition.ok_or_else(status::not_formed)?;
-        let what = "remembered requests need";
-        self.verify_level(&partition, levels::CLUSTER_CALLS_REMEMBERED, what)
-            .await?;
         let command = ClientCommand::RememberCall(to_command(&call.message)?);
         let convert = |_, _| Ok(v1::RememberCallReply {});
         self.propose(&partition, command, &call, convert).await

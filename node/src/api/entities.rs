@@ -15,7 +15,6 @@ use holdfast_scheduler::{
     bounds,
     entry::{ClientCommand, RepairEntity},
     ids::RunId,
-    levels,
     rows::TypedRows,
 };
 
@@ -49,7 +48,7 @@ impl EntitiesApi {
     ) -> Result<Response<v1::EntityState>, Status> {
         let freshness = requested_freshness(&request);
         let id = run_id(&request.into_inner().run_id)?;
-        let partition = self.partition_of(&id).await?;
+        let partition = self.0.partition_of(&id)?;
         let (runs, run_id) = (RunsApi(Arc::clone(&self.0)), id.clone());
         let read = runs.read_run(&partition, &id, freshness, move |rows, run| {
             entities::read_state(rows, &run_id, run)
@@ -94,21 +93,12 @@ impl EntitiesApi {
         repair: RepairEntity,
         call: Call<M>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
-        let partition = self.partition_of(&repair.run).await?;
+        let partition = self.0.partition_of(&repair.run)?;
         self.0.verify_run(&partition, &repair.run).await?;
         let command = ClientCommand::RepairEntity(repair);
         self.0
             .propose(&partition, command, &call, change_reply)
             .await
-    }
-
-    /// The partition of a run, once it has entities. So no call is forwarded to a leader that lacks this service.
-    async fn partition_of(&self, run: &RunId) -> Result<Arc<Partition>, Status> {
-        let partition = self.0.partition_of(run)?;
-        self.0
-            .verify_level(&partition, levels::ENTITIES, "entities need")
-            .await?;
-        Ok(partition)
     }
 }
 

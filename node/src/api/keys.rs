@@ -13,7 +13,6 @@ use holdfast_raft::Freshness;
 use holdfast_scheduler::{
     entry::{ClientCommand, KeyChange, KeyHash, NewKey, NodeSecret, Role},
     ids::Name,
-    levels,
     reply::Reply,
     rows::TypedRows,
     time::{Millis, Timestamp},
@@ -89,16 +88,6 @@ impl KeysApi {
         let call = Call::new(request);
         let new = new_key(&call.message)?;
         if call.hop == Hop::First {
-            let (level, what) = match new.role {
-                Role::Client => (levels::CLIENT_ROLE, "the role client needs"),
-                Role::Starter => (levels::STARTER_ROLE, "the role starter needs"),
-                Role::Viewer | Role::Operator | Role::Worker | Role::Admin => {
-                    (levels::API_KEYS, "API keys need")
-                }
-            };
-            for partition in self.0.partitions_for(call.hop)? {
-                self.0.verify_level(&partition, level, what).await?;
-            }
             self.verify_grace(&new).await?;
         }
         let reply = |position| v1::CreateKeyReply {

@@ -12,7 +12,6 @@ use holdfast_proto::{codes, v1};
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
     entry::{ClientCommand, SetLimit},
-    levels,
     reply::Reply,
     rows::TypedRows,
     time::Timestamp,
@@ -40,20 +39,9 @@ impl LimitsApi {
         let call = Call::new(request);
         let set_limit = wire::set_limit(call.message.clone()).map_err(status::bad_request)?;
         let partitions = self.0.partitions_for(call.hop)?;
-        if set_limit.name.is_family() && set_limit.spec.is_restrictive() {
-            let what = "limits for all keys need";
-            for partition in &partitions {
-                self.0
-                    .verify_level(partition, levels::LIMIT_FAMILIES, what)
-                    .await?;
-            }
-        }
         let declared = call.message.spec.unwrap_or_default();
         let mut commands = Vec::new();
         for partition in &partitions {
-            if declared.whole_cluster {
-                self.0.verify_shares(partition).await?;
-            }
             let spec = self
                 .0
                 .share_of(partition, &set_limit.name, set_limit.spec, &declared)?;

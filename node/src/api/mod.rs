@@ -39,10 +39,10 @@ pub(crate) mod sign_in;
 pub mod status;
 pub mod steps;
 pub mod streams;
+pub(crate) mod upgrade_gate;
 pub mod wait_permits;
 mod waiting;
 pub mod waits;
-mod wide_names;
 pub mod work;
 pub mod workers;
 pub mod workflows;
@@ -53,12 +53,12 @@ use tonic::{Request, Status};
 
 use holdfast_codec::wire;
 use holdfast_proto::v1;
-use holdfast_raft::{Clock, Freshness, Groups, Position, StampSource};
+use holdfast_raft::{Clock, Freshness, Groups, Position};
 use holdfast_scheduler::{
     commands::calls::idempotency::find_cluster_call,
     entry::ClientCommand,
-    ids::{FeatureLevel, PartitionId, RunId},
-    rows::{Fault, TypedRows},
+    ids::{PartitionId, RunId},
+    rows::Fault,
     values::cluster_call::ClusterCall,
     views,
 };
@@ -147,34 +147,6 @@ impl Api {
         Ok(partitions)
     }
 
-    /// The feature level of a partition. The clock knows it only while this node acts as leader, which begins shortly
-    /// after its election. Workers that attach in between must not get an older protocol.
-    async fn level(&self, partition: &Partition) -> Result<FeatureLevel, Status> {
-        let read = self.read(partition, Freshness::Stale, |rows| {
-            Ok(rows.partition()?.unwrap_or_default().level)
-        });
-        let (stored, _) = read.await?;
-        Ok(stored.max(FeatureLevel(partition.clock.stamp().level)))
-    }
-
-    /// Refuses something that this release has added, while some members may run an older one, or an operator holds the
-    /// level.
-    async fn verify_level(
-        &self,
-        partition: &Partition,
-        needed: FeatureLevel,
-        what: &str,
-    ) -> Result<(), Status> {
-        if has_level(partition, needed) || self.level(partition).await? >= needed {
-            return Ok(());
-        }
-        Err(if self.groups.level_holders().is_empty() {
-            status::needs_upgrade(what)
-        } else {
-            status::level_is_held(what)
-        })
-    }
-
     /// The address of the leader, if it is another node and this call may still be forwarded.
     fn other_leader(&self, partition: &Partition, hop: Hop) -> Option<String> {
         if hop != Hop::First {
@@ -256,16 +228,6 @@ impl Api {
             .map_err(|error| status::read(&error))?;
         Ok((found.map_err(|fault| status::fault(&fault))?, position(at)))
     }
-}
-
-/// Whether a partition has reached a feature level. This needs no other thread, and says no if the rows cannot be read.
-fn has_level(partition: &Partition, level: FeatureLevel) -> bool {
-    // The clock knows the level only while this node acts as leader, which begins shortly after its election.
-    FeatureLevel(partition.clock.stamp().level) >= level
-        || partition.replica.look(|rows| {
-            let group = SnapshotRows(rows).partition();
-            group.is_ok_and(|group| group.unwrap_or_default().level >= level)
-        })
 }
 
 fn run_id(text: &str) -> Result<RunId, Status> {

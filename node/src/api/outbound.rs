@@ -27,9 +27,7 @@ use holdfast_proto::{
 };
 use holdfast_raft::{Freshness, ProposeError};
 use holdfast_scheduler::{
-    entry::{AttemptOutcome, ClientCommand, Report, ReturnLeases, StepResult},
-    ids::{Fence, Generation, OperationNo, Protocol, RunId},
-    large_payload,
+    ids::{Fence, Generation, RunId},
     reply::{Rejected, Reply},
     rows::TypedRows,
 };
@@ -45,14 +43,12 @@ use crate::{
 /// whole. `is_delayed` is set while messages wait for a large one.
 pub(super) fn outbound(
     partition: Arc<Partition>,
-    protocol: Option<Protocol>,
     parts: Option<PartSender>,
     is_delayed: Arc<AtomicBool>,
     queue: mpsc::Receiver<Outgoing>,
 ) -> BoxStream<'static, Result<v1::ToWorker, Status>> {
     let state = Outbound {
         encoder: Encoder::new(partition),
-        accepts_large_payloads: protocol >= Some(large_payload::PROTOCOL),
         parts,
         is_delayed,
         queue,
@@ -67,7 +63,6 @@ pub(super) fn outbound(
 
 struct Outbound {
     encoder: Encoder,
-    accepts_large_payloads: bool,
     parts: Option<PartSender>,
     is_delayed: Arc<AtomicBool>,
     queue: mpsc::Receiver<Outgoing>,
@@ -148,23 +143,11 @@ impl Outbound {
             }
         }
         let message = self.ready.pop_front()?;
-        // The rare futures are boxed, because this one is moved for each message.
-        match large::missing_bytes(&message) {
-            0 => Some(message),
-            _ if self.accepts_large_payloads => Box::pin(self.restore_payloads(message)).await,
-            bytes => {
-                let why = format!(
-                    "a run has payloads of {bytes} bytes, which this worker cannot receive; build it with the SDK of this release"
-                );
-                Box::pin(end_lease(&self.encoder.partition, &message, &why)).await;
-                self.has_ended = true;
-                self.ready.clear();
-                Some(ToWorker::Refused(v1::Refused {
-                    code: codes::PROTOCOL_UNSUPPORTED.id.to_owned(),
-                    message: why,
-                }))
-            }
+        if large::missing_bytes(&message) == 0 {
+            return Some(message);
         }
+        // The rare future is boxed, because this one is moved for each message.
+        Box::pin(self.restore_payloads(message)).await
     }
 
     /// Reads large payloads at the last moment, so that only one message at a time has them in memory.
@@ -191,42 +174,6 @@ impl Outbound {
 fn to_worker(message: ToWorker) -> v1::ToWorker {
     let message = Some(message);
     v1::ToWorker { message }
-}
-
-/// Ends the lease of a message that the worker cannot receive. With it, the worker would be refused again whenever it
-/// connects.
-///
-/// The run then goes to a worker that can receive its journal. A step may go to any worker, so its attempt counts as
-/// failed.
-async fn end_lease(partition: &Partition, message: &ToWorker, why: &str) {
-    let command = match message {
-        ToWorker::Execute(execute) => ClientCommand::Report(Report {
-            run: RunId::from_stored(&execute.run),
-            result: StepResult {
-                operation: OperationNo(execute.entry),
-                fence: Fence::from_wire(execute.fence),
-                outcome: AttemptOutcome::Retryable {
-                    message: why.to_owned(),
-                    after: None,
-                    not_yet: false,
-                },
-                traceback: String::new(),
-                has_read_key: false,
-            },
-        }),
-        ToWorker::Drive(v1::Drive { run, fence, .. })
-        | ToWorker::News(v1::News { run, fence, .. })
-        | ToWorker::Advanced(v1::Advanced { run, fence, .. }) => {
-            ClientCommand::ReturnLeases(ReturnLeases {
-                runs: vec![(RunId::from_stored(run), Fence::from_wire(*fence))],
-                ..ReturnLeases::default()
-            })
-        }
-        _ => return,
-    };
-    if let Err(error) = partition.replica.propose(command.into()).await {
-        tracing::warn!(%error, "work that its worker cannot receive keeps its lease");
-    }
 }
 
 struct Encoder {

@@ -73,8 +73,7 @@ impl<P: Ord + Clone, T> MergedPage<P, T> {
 
 /// Writes and reads the tokens of merged lists.
 pub struct PageTokens {
-    /// The first field of a token. Nodes of earlier releases list one partition after the other, and have its number
-    /// there. With several partitions, they refuse these tokens instead of misreading them.
+    /// The first field of a token, which is the same on nodes of the previous release.
     first_field: &'static str,
     /// Set for a caller whose key is limited to workflows. The last item that was looked at may belong to another one, so
     /// its tokens are encrypted.
@@ -265,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn with_one_partition_tokens_have_the_form_of_earlier_releases() {
+    fn with_one_partition_tokens_begin_with_its_number() {
         let (tokens, since, step) = (tokens("1"), Timestamp(17), OperationNo(3));
         assert_eq!(tokens.of_runs(&(since, order())), "1:17:order:1");
         assert_eq!(

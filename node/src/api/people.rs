@@ -14,7 +14,6 @@ use holdfast_scheduler::{
         ChangePeople, ClientCommand, GroupRole, KeyChange, KeyHash, PeopleChange, Role, SignIn,
     },
     ids::Name,
-    levels,
     reply::Reply,
     rows::TypedRows,
     time::Timestamp,
@@ -41,13 +40,11 @@ grpc_service! {
 }
 
 impl Api {
-    /// The partition that stores people, once all nodes know them.
-    pub(super) async fn partition_of_people(&self) -> Result<Arc<Partition>, Status> {
-        let partition = self.partitions.get(FIRST_PARTITION);
-        let partition = partition.ok_or_else(status::not_formed)?;
-        self.verify_level(&partition, levels::SIGN_IN, "the sign-in of people needs")
-            .await?;
-        Ok(partition)
+    /// The partition that stores people.
+    pub(super) fn partition_of_people(&self) -> Result<Arc<Partition>, Status> {
+        self.partitions
+            .get(FIRST_PARTITION)
+            .ok_or_else(status::not_formed)
     }
 }
 
@@ -57,7 +54,7 @@ impl PeopleApi {
         request: Request<v1::ListPeopleRequest>,
     ) -> Result<Response<v1::ListPeopleReply>, Status> {
         let freshness = requested_freshness(&request);
-        let partition = self.0.partition_of_people().await?;
+        let partition = self.0.partition_of_people()?;
         let read = self.0.read(&partition, freshness, |rows| rows.api_keys());
         let (keys, position) = read.await?;
         let people = keys.map_or_default(|keys| keys.people.clone());
@@ -102,16 +99,11 @@ impl PeopleApi {
         let call = Call::new(request);
         let id = <[u8; 32]>::try_from(&call.message.id[..]).map(KeyHash);
         let id = id.map_err(|_| status::invalid("id", "must have 32 bytes"))?;
-        let partition = self.0.partition_of_people().await?;
-        let upgraded = self
-            .0
-            .verify_level(&partition, levels::DISPLAY_NAMES, "names for display need")
-            .await;
         let change = match call.message.session.clone() {
             Some(session) => PeopleChange::SignIn(SignIn {
                 id,
                 person: session.person,
-                display_name: session.display_name.filter(|_| upgraded.is_ok()),
+                display_name: session.display_name,
                 groups: session.groups,
                 began: Timestamp(session.began_unix_ms),
                 expires: Timestamp(session.expires_unix_ms),
@@ -127,7 +119,7 @@ impl PeopleApi {
         change: ChangePeople,
         call: &Call<M>,
     ) -> Result<Response<v1::ChangePeopleReply>, Status> {
-        let partition = self.0.partition_of_people().await?;
+        let partition = self.0.partition_of_people()?;
         let convert = |reply, position| match reply {
             Reply::Done => Ok(v1::ChangePeopleReply {
                 position: Some(position),

@@ -1,7 +1,6 @@
 //! The probe with which nodes find out whether the others answer at their API addresses.
 //!
-//! It needs no key and no leader, and is never forwarded. A node of an older release does not know its path, and shows by
-//! saying so that it answers.
+//! It needs no key and no leader, and is never forwarded.
 
 use std::{
     collections::HashMap,

@@ -8,7 +8,6 @@ use prost::Message;
 use tokio::sync::oneshot;
 use tonic::{Response, Status};
 
-use holdfast_codec::wire::large;
 use holdfast_proto::v1;
 use holdfast_raft::ProposeError;
 use holdfast_scheduler::{
@@ -16,13 +15,12 @@ use holdfast_scheduler::{
     ids::RunId,
     large_payload,
     leader::Input,
-    levels,
     reply::{Rejected, Reply},
     rows::TypedRows,
     views,
 };
 
-use super::{Api, access::Caller, forward::Call, has_level, position, status};
+use super::{Api, access::Caller, forward::Call, position, status};
 use crate::{
     leader::{ProposalResult, ToLeader},
     machine::{Proposal, SnapshotRows},
@@ -62,8 +60,7 @@ impl Api {
         M: Message + Clone + 'static,
         T: Message + Default + 'static,
     {
-        self.verify_proposal(partition, &command).await?;
-        self.verify_names(partition, &mut command).await?;
+        self.verify_proposal(partition, &command)?;
         let parts = large_payload::take_parts(&mut command);
         let proposed = if parts.is_empty() {
             propose_through_gate(self, partition, command).await?
@@ -92,7 +89,7 @@ impl Api {
         partition: &Partition,
         command: ClientCommand,
     ) -> Result<Reply, Status> {
-        self.verify_proposal(partition, &command).await?;
+        self.verify_proposal(partition, &command)?;
         match propose_through_gate(self, partition, command).await? {
             Ok((Reply::Rejected(rejected), _)) => Err(status::rejected(&rejected)),
             Ok((Reply::Quarantined, _)) => Err(status::quarantined()),
@@ -125,8 +122,8 @@ impl Api {
         Ok(replies)
     }
 
-    /// Refuses a command that this node could not propose, or that some members could not store.
-    async fn verify_proposal(
+    /// Refuses a command that this node could not propose.
+    fn verify_proposal(
         &self,
         partition: &Partition,
         command: &ClientCommand,
@@ -143,11 +140,6 @@ impl Api {
         }
         if partition.replica.is_cut_off() {
             return Err(status::not_leader(partition.number, None));
-        }
-        if let Err(too_large) = large::verify_inline(command)
-            && self.level(partition).await? < levels::LARGE_PAYLOADS
-        {
-            return Err(status::bad_request(too_large));
         }
         Ok(())
     }
@@ -309,11 +301,7 @@ pub(super) fn audited(partition: &Partition, command: ClientCommand) -> Command 
             ClientCommand::RecordChange(_) | ClientCommand::ChangeSchedule(_)
         );
     let is_recorded = command.info().detail.is_some();
-    // Clients may have certificates before all replicas know audit records, but no API keys.
-    if is_recorded
-        && (command.run().is_some() || is_made_once)
-        && has_level(partition, levels::AUDIT_RECORDS)
-    {
+    if is_recorded && (command.run().is_some() || is_made_once) {
         Command::Audited(Audited { requester, command })
     } else {
         Command::Client(command)

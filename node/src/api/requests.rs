@@ -20,7 +20,6 @@ use holdfast_raft::Freshness;
 use holdfast_scheduler::{
     entry::{ClientCommand, SendRequest, Start},
     ids::RunId,
-    levels,
     reply::Reply,
     views,
 };
@@ -71,7 +70,7 @@ impl RequestsApi {
         }
         let send = run_requests::send(&call.message).map_err(status::bad_request)?;
         let (hop, deadline) = (call.hop, deadline(call.message.wait_ms));
-        let partition = self.partition_of(&send.run).await?;
+        let partition = self.0.partition_of(&send.run)?;
         if call
             .message
             .sender
@@ -114,13 +113,6 @@ impl RequestsApi {
         };
         Caller::current().verify_workflow(workflow.as_str())?;
         self.verify_limits(partition, &send.run).await?;
-        self.0
-            .verify_level(
-                partition,
-                levels::STARTS_WITH_COMMIT,
-                "starts by handlers need",
-            )
-            .await?;
         let convert = |reply, _| {
             if let Reply::Started { created: true, .. } = reply {
                 partition.run_metrics.count_started(&workflow);
@@ -167,7 +159,7 @@ impl RequestsApi {
         let request = request.into_inner();
         let identity = run_requests::identity(&request.run_id, &request.request_id);
         let (run, id) = identity.map_err(status::bad_request)?;
-        let partition = self.partition_of(&run).await?;
+        let partition = self.0.partition_of(&run)?;
         let watched = WatchedRequest::new(&self.0, &partition, &run, &id);
         let deadline = deadline(request.wait_ms);
         let mut found = watched.describe(Freshness::Linear).await?;
@@ -190,7 +182,7 @@ impl RequestsApi {
             call.message.try_number = 0;
         }
         let withdrawal = run_requests::withdraw(&call.message).map_err(status::bad_request)?;
-        let partition = self.partition_of(&withdrawal.run).await?;
+        let partition = self.0.partition_of(&withdrawal.run)?;
         if !self.verify_limits(&partition, &withdrawal.run).await? {
             return Err(describe::no_such_run(&withdrawal.run));
         }
@@ -203,15 +195,6 @@ impl RequestsApi {
         let command = ClientCommand::WithdrawRequest(withdrawal);
         self.0.propose_here(&partition, command).await?;
         Ok(respond(watched.describe(Freshness::Stale).await?.status))
-    }
-
-    /// The partition of a run, once it has requests. So no call is forwarded to a leader that lacks this service.
-    async fn partition_of(&self, run: &RunId) -> Result<Arc<Partition>, Status> {
-        let (partition, level) = (self.0.partition_of(run)?, levels::REQUESTS_AND_STREAMS);
-        self.0
-            .verify_level(&partition, level, "requests need")
-            .await?;
-        Ok(partition)
     }
 
     fn other_leader(&self, partition: &Partition, hop: Hop) -> Option<String> {

@@ -25,7 +25,7 @@ use holdfast_codec::wire;
 use holdfast_proto::{trace::TRACEPARENT, v1};
 use holdfast_scheduler::{
     entry::{Choice, ClientCommand, RunAction},
-    explain, levels,
+    explain,
     reply::Reply,
     steps,
 };
@@ -77,22 +77,6 @@ impl RunsApi {
         }
         let partition = self.0.partition_of(&change.run)?;
         self.0.verify_run(&partition, &change.run).await?;
-        if change.choice.is_some() {
-            // An older release would resume the run, and ignore the choice.
-            self.0
-                .verify_level(
-                    &partition,
-                    levels::SECOND_TRIES,
-                    "a resume with a choice needs",
-                )
-                .await?;
-        }
-        if action.level() > levels::FIRST {
-            let what = format!("`run {}` needs", action.name());
-            self.0
-                .verify_level(&partition, action.level(), &what)
-                .await?;
-        }
         // A large change takes several commands, and the reply has a status only after the last one.
         let convert = |reply, position| match reply {
             Reply::Processed { has_more: true, .. } => Ok(v1::ChangeReply::default()),

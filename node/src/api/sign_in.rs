@@ -119,7 +119,7 @@ impl SignIn {
         parameters: &Parameters,
     ) -> Result<Response, Failure> {
         let keys = current_keys(api).await?;
-        api.partition_of_people().await?;
+        api.partition_of_people()?;
         let provider = self.ask(Box::pin(Provider::discover(self))).await?;
         let attempt = Attempt::new(return_to, api.access.keyring.now());
         let mut url = provider.authorization_url(&attempt);

@@ -349,20 +349,6 @@ pub fn retry_soon(message: impl Into<String>) -> Status {
     with_retry(codes::NO_LEADER, message, Duration::from_secs(1))
 }
 
-/// Some members may run an older release. `what` contains the verb, as in `restarts need`.
-pub fn needs_upgrade(what: &str) -> Status {
-    retry_soon(format!(
-        "{what} all nodes to be up and to run this release; retry when they do"
-    ))
-}
-
-/// An operator keeps the feature level as it is. `what` is the same as in `needs_upgrade`.
-pub fn level_is_held(what: &str) -> Status {
-    retry_soon(format!(
-        "{what} a newer feature level, but upgrade.hold keeps the old one; complete the upgrade with `holdfast cluster set upgrade.hold=false`"
-    ))
-}
-
 pub fn not_formed() -> Status {
     retry_soon("this node belongs to no cluster yet; run `holdfast cluster init`")
 }

@@ -23,7 +23,7 @@ use holdfast_raft::{Freshness, Position, ProposeError};
 use holdfast_scheduler::{
     entry::{ClientCommand, Report},
     ids::{PartitionId, ProcessId, SessionId},
-    large_payload, levels,
+    large_payload,
     reply::Reply,
 };
 
@@ -61,11 +61,7 @@ impl StepsApi {
         caller.verify_steps_alone(Some(&call.message.queue))?;
         let number = call.message.partition;
         let partition = self.0.numbered_partition("partition", number)?;
-        let what = "steps in other languages need";
-        self.0
-            .verify_level(&partition, levels::HTTP_WORKERS, what)
-            .await?;
-        let term_ms = self.0.lease_term_ms(&partition);
+        let term_ms = partition.offered_term_ms();
         let lease_ms = term_ms.saturating_sub(millis(self.0.stop_margin));
         let process = promised_terms::process_id(&Uuid::new_v4().simple().to_string(), lease_ms);
         let attach = steps::register(&call.message, &process).map_err(status::bad_request)?;
@@ -177,7 +173,6 @@ impl StepsApi {
         let run = report.run.clone();
         let mut failed = wire::failed_attempts(slice::from_ref(&report.result));
         let mut report = ClientCommand::Report(report);
-        self.0.verify_names(partition, &mut report).await?;
         let parts = large_payload::take_parts(&mut report);
         let stored = partition.store_parts(&parts).await;
         stored.map_err(|error| refused(partition, &error))?;

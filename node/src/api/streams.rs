@@ -119,7 +119,7 @@ impl StreamsApi {
                 return Err(status::invalid("valid_for_ms", problem));
             }
         };
-        let partition = reader::partition_of(&self.0, &stream).await?;
+        let partition = self.0.partition_of(&stream.run)?;
         // Each read checks the run again. But a page cannot say why its `EventSource` fails, and this caller can.
         let runs = RunsApi(Arc::clone(&self.0));
         let read = runs.read_run(&partition, &stream.run, Freshness::Linear, |_, _| Ok(()));

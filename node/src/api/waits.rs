@@ -14,7 +14,6 @@ use holdfast_proto::v1;
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
     entry::ClientCommand,
-    levels,
     reply::{Rejected, Reply},
     views,
 };
@@ -113,12 +112,6 @@ impl WaitsApi {
             let run_id = run.to_string();
             let answer = wire::answer_wait(run, token, call.message.clone());
             let answer = answer.map_err(status::bad_request)?;
-            if answer.kind.is_some() {
-                let what = "failures and heartbeats of waits need";
-                self.0
-                    .verify_level(&partition, levels::FAILURES_AS_ANSWERS, what)
-                    .await?;
-            }
             let command = ClientCommand::AnswerWait(answer);
             let convert = move |reply, position| match reply {
                 Reply::Changed(status) => Ok(v1::ResolveReply {

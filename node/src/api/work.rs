@@ -23,14 +23,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use futures::stream::BoxStream;
+use futures::stream::{self, BoxStream};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
     time::timeout,
 };
 use tonic::{Request, Response, Status, Streaming};
 
-use holdfast_codec::wire::{self, BadRequest, large, offers::HeldLeases, payloads::StepOutputs};
+use holdfast_codec::wire::{self, BadRequest, offers::HeldLeases, payloads::StepOutputs};
 use holdfast_proto::{
     codes, names,
     parts::{PartReceiver, PartSender},
@@ -40,17 +40,13 @@ use holdfast_raft::{GroupId, Position, ProposeError};
 use holdfast_scheduler::{
     bounds::NAME_BYTES_MAX,
     entry::{Advance, ClientCommand, SetShare},
-    ids::{FeatureLevel, Fence, Protocol, SessionId},
-    large_payload, levels,
+    ids::{Fence, SessionId},
+    large_payload,
     reply::{Rejected, Reply},
 };
 
-pub use self::protocol::{PROTOCOLS, REPLAYS};
-use self::{
-    forward::ForwardedStream,
-    inbox::Inbox,
-    protocol::{agree_on_protocol, unsupported_protocol},
-};
+pub use self::protocol::PROTOCOL;
+use self::{forward::ForwardedStream, inbox::Inbox, protocol::verify_protocol};
 use super::{Api, access::Caller, memory::MessageMemory, outbound::outbound, position, status};
 use crate::{
     leader::{Heartbeat, ToLeader},
@@ -88,6 +84,11 @@ impl WorkApi {
     ) -> Result<Response<AttachStream>, Status> {
         let (metadata, _, mut inbound) = request.into_parts();
         let mut hello = receive_hello(&mut inbound).await?;
+        if let Err(refusal) = verify_protocol(&hello) {
+            let message = Some(ToWorker::Refused(refusal));
+            let only = stream::iter([Ok(v1::ToWorker { message })]);
+            return Ok(Response::new(Box::pin(only)));
+        }
         hello.queue = names::normalize(&hello.queue).into_owned();
         verify_limits(&hello)?;
         let partition = self
@@ -101,42 +102,7 @@ impl WorkApi {
         self.0
             .verify_workflows_of_worker(&partition, &caller, &hello)
             .await?;
-        if hello
-            .limits
-            .iter()
-            .any(|limit| limit.spec.is_some_and(|spec| spec.whole_cluster))
-        {
-            self.0.verify_shares(&partition).await?;
-        }
-        if hello
-            .workflows
-            .iter()
-            .any(|workflow| workflow.entity.is_some())
-        {
-            self.0
-                .verify_level(&partition, levels::ENTITIES, "entities need")
-                .await?;
-        }
-        if hello.capacity > 0 {
-            self.0
-                .verify_level(
-                    &partition,
-                    levels::WORKER_CAPACITY,
-                    "a worker with a capacity needs",
-                )
-                .await?;
-        }
-        // The worker tries again after this refusal. `greet` refuses for good what is invalid.
-        if let Ok(attach) = wire::attach(&hello, Protocol::ENTITIES) {
-            let mut attach = ClientCommand::Attach(attach);
-            self.0.verify_names(&partition, &mut attach).await?;
-        }
-        let level = self.0.level(&partition).await?;
-        let protocol = agree_on_protocol(&hello, level);
         let mut held = held_leases(&hello).map_err(status::bad_request)?;
-        held.speaks_newer = protocol < agree_on_protocol(&hello, levels::NEWEST);
-        held.has_unstored_limits =
-            !hello.limits.is_empty() && level < levels::LIMITS_FOLLOW_WORKERS;
         held.limited_to = caller.workflow_limits();
         let (stream, queue) = Stream::open(held);
         let parts = hello.accepts_parts.then(PartSender::default);
@@ -144,8 +110,6 @@ impl WorkApi {
         let reader = StreamReader {
             api: Arc::clone(&self.0),
             partition: Arc::clone(&partition),
-            level,
-            protocol,
             caller,
             stream,
             in_flight: Arc::new(Semaphore::new(IN_FLIGHT_MAX)),
@@ -154,7 +118,7 @@ impl WorkApi {
         };
         // The task ends with the stream: when the worker disconnects, or after the last message.
         tokio::spawn(reader.run(hello, inbound));
-        let messages = outbound(partition, protocol, parts, is_delayed, queue);
+        let messages = outbound(partition, parts, is_delayed, queue);
         Ok(Response::new(messages))
     }
 }
@@ -209,10 +173,6 @@ struct StreamReader {
     api: Arc<Api>,
     partition: Arc<Partition>,
     stream: Stream,
-    /// The feature level when the stream was opened.
-    level: FeatureLevel,
-    /// `None` if the node and the worker have no protocol in common.
-    protocol: Option<Protocol>,
     /// The worker with its API key.
     caller: Caller,
     in_flight: Arc<Semaphore>,
@@ -242,7 +202,6 @@ impl StreamReader {
             streams, leader, ..
         } = &*self.partition;
         streams.insert(session, self.stream.clone());
-        self.end_if_outdated().await;
         if leader.send(ToLeader::Opened(session)).await.is_ok() {
             self.serve(session, inbound).await;
         }
@@ -252,31 +211,16 @@ impl StreamReader {
         self.stream.send(Outgoing::End(None));
     }
 
-    /// Ends the stream if the feature level has risen since it was opened, so that the worker attaches again.
-    /// The leader ends all outdated streams when it raises the level, but did not know this one yet.
-    async fn end_if_outdated(&self) {
-        if !self.stream.worker().awaits_level() {
-            return;
-        }
-        let level = self.api.level(&self.partition).await;
-        if level.is_ok_and(|level| level > self.level) {
-            self.stream.end(self.partition.moved_message());
-        }
-    }
-
     /// Attaches the worker to a session.
     /// An error is the last message that the worker gets on this stream.
     #[expect(clippy::result_large_err, reason = "it is returned once for a stream")]
     async fn greet(&self, hello: &v1::Hello) -> Result<(SessionId, v1::Welcome), ToWorker> {
-        let Some(protocol) = self.protocol else {
-            return Err(unsupported_protocol(hello));
-        };
         // Otherwise one worker could choose how long leaders wait for all of them.
         if promised_terms::lease_of(&hello.process).is_some() {
             let problem = "only nodes create IDs of this form; use a UUID";
             return Err(refused(&status::invalid("process", problem)));
         }
-        let mut attach = wire::attach(hello, protocol).map_err(|error| wire::refusal(&error))?;
+        let mut attach = wire::attach(hello, PROTOCOL).map_err(|error| wire::refusal(&error))?;
         for ((name, spec), declared) in attach.limits.iter_mut().zip(&hello.limits) {
             let declared = declared.spec.unwrap_or_default();
             *spec = self
@@ -299,7 +243,7 @@ impl StreamReader {
                 if self.has_lost_workflow(hello).await {
                     return Err(self.partition.moved_message()); // it is refused when it attaches again
                 }
-                let mut welcome = self.welcome(session, protocol, warnings, at);
+                let mut welcome = self.welcome(session, warnings, at);
                 if requested.is_none() {
                     welcome.warnings.extend(self.warn_of_shared_versions());
                     welcome
@@ -341,18 +285,12 @@ impl StreamReader {
         verified.await.is_err()
     }
 
-    fn welcome(
-        &self,
-        session: SessionId,
-        protocol: Protocol,
-        warnings: Vec<String>,
-        at: Position,
-    ) -> v1::Welcome {
+    fn welcome(&self, session: SessionId, warnings: Vec<String>, at: Position) -> v1::Welcome {
         v1::Welcome {
             session: session.0,
-            protocol: protocol.0,
+            protocol: PROTOCOL.0,
             beat_ms: millis(self.api.lease.beat),
-            term_ms: self.api.lease_term_ms(&self.partition),
+            term_ms: self.partition.offered_term_ms(),
             stop_margin_ms: millis(self.api.stop_margin),
             position: Some(position(at)),
             warnings,
@@ -454,7 +392,7 @@ impl StreamReader {
                 self.propose_unanswered(ClientCommand::ReturnLeases(returned))
                     .await;
             }
-            FromWorker::Share(share) => self.set_share(session, share).await?,
+            FromWorker::Share(share) => self.set_share(session, share).await,
             FromWorker::NeedJournal(drive) => {
                 let (run, fence) = (wire::run_id(&drive.run)?, Fence::from_wire(drive.fence));
                 self.notify_leader(ToLeader::NeedJournal(session, run, fence))
@@ -515,17 +453,10 @@ impl StreamReader {
         }
     }
 
-    async fn set_share(&self, session: SessionId, share: v1::Share) -> Result<(), BadRequest> {
-        if self.protocol < Some(Protocol::ENTITIES) {
-            return Err(BadRequest::Invalid {
-                field: "share",
-                why: "needs protocol 7".to_owned(),
-            });
-        }
+    async fn set_share(&self, session: SessionId, share: v1::Share) {
         let share = wire::share(share);
         self.propose_unanswered(ClientCommand::SetShare(SetShare { session, share }))
             .await;
-        Ok(())
     }
 
     /// Proposes a command that the worker does not send again. If it fails, the worker has to attach again. It then states
@@ -566,14 +497,10 @@ impl StreamReader {
         }
         let (received, commit_seconds) = (Instant::now(), self.commit_seconds.clone());
         let permit = self.permit().await;
-        if self.protocol < Some(large_payload::PROTOCOL) {
-            large_payload::mark_unsure_if_large(&mut command);
-        } else {
-            // Meanwhile, only heartbeats are read, so that the commands of the worker keep their order.
-            let parts = large_payload::take_parts(&mut command);
-            if let Err(error) = self.partition.store_parts(&parts).await {
-                return done(Err(error));
-            }
+        // Meanwhile, only heartbeats are read, so that the commands of the worker keep their order.
+        let parts = large_payload::take_parts(&mut command);
+        if let Err(error) = self.partition.store_parts(&parts).await {
+            return done(Err(error));
         }
         self.partition
             .replica
@@ -594,19 +521,18 @@ impl StreamReader {
             outcome: v1::AdvanceOutcome::Refused.into(),
             ..v1::Advanced::default()
         };
-        let refuse = |code: codes::Code, detail: String| {
-            let code = code.id.to_owned();
-            let refusal = v1::Advanced {
-                code,
-                detail,
-                ..refusal
-            };
-            self.stream
-                .send(Outgoing::Message(ToWorker::Advanced(refusal)));
-        };
         let advance = match self.decode_advance(message) {
             Ok(advance) => advance,
-            Err(error) => return refuse(error.code(), error.to_string()),
+            Err(error) => {
+                let refusal = v1::Advanced {
+                    code: error.code().id.to_owned(),
+                    detail: error.to_string(),
+                    ..refusal
+                };
+                return self
+                    .stream
+                    .send(Outgoing::Message(ToWorker::Advanced(refusal)));
+            }
         };
         let (run, fence, number) = (advance.run.clone(), advance.fence, advance.number.0);
         if !self.admits_made_work(&advance) {
@@ -622,10 +548,7 @@ impl StreamReader {
         let partition = Arc::clone(&self.partition);
         let (children, starting) = (children::requested(&advance), children::starting(&advance));
         let mut failed = wire::failed_attempts(&advance.results);
-        let mut command = ClientCommand::Advance(advance);
-        if let Err(refused) = self.api.verify_names(&partition, &mut command).await {
-            return refuse(codes::INVALID_INPUT, refused.message().to_owned());
-        }
+        let command = ClientCommand::Advance(advance);
         self.propose(command, move |result| {
             if let Ok((Reply::Advanced(advanced), _)) = &result {
                 children::count_started(&partition.run_metrics, &children, advanced);
@@ -656,14 +579,11 @@ impl StreamReader {
 
     fn decode_advance(&self, message: v1::Advance) -> Result<Advance, BadRequest> {
         let mut advance = wire::advance(message)?;
-        if self.protocol < Some(advance.protocol) {
+        if advance.protocol > PROTOCOL {
             return Err(BadRequest::Invalid {
                 field: "protocol",
                 why: "newer than the protocol in Welcome".to_owned(),
             });
-        }
-        if self.protocol < Some(large_payload::PROTOCOL) {
-            large::verify_inline_operations(&advance)?;
         }
         self.refuse_children(&mut advance);
         self.limit_requests(&mut advance);
@@ -679,8 +599,7 @@ impl StreamReader {
         let failed = wire::failed_attempts(slice::from_ref(&report.result)).pop();
         let stream = self.stream.clone();
         let partition = Arc::clone(&self.partition);
-        let mut command = ClientCommand::Report(report);
-        drop(api.verify_names(&partition, &mut command).await); // an outcome always counts
+        let command = ClientCommand::Report(report);
         self.propose(command, move |result| {
             let (outcome, at) = match result {
                 Ok((reply, at)) => (wire::report_outcome(&reply), Some(at)),

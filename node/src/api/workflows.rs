@@ -17,7 +17,6 @@ use holdfast_proto::{shape, v1};
 use holdfast_scheduler::{
     entry::ClientCommand,
     ids::{Name, Version},
-    levels,
     reply::Reply,
     views,
 };
@@ -154,10 +153,6 @@ impl WorkflowsApi {
         let ramp = wire::ramp(call.message.clone()).map_err(status::bad_request)?;
         Caller::current().verify_workflow(ramp.workflow.as_str())?;
         let partitions = self.0.partitions_for(call.hop)?;
-        for partition in &partitions {
-            let what = "ramps need";
-            self.0.verify_level(partition, levels::RAMPS, what).await?;
-        }
         let convert = |reply, position| match reply {
             Reply::Deployed { previous } => Ok(v1::SetRampReply {
                 positions: vec![position],
@@ -185,10 +180,6 @@ impl WorkflowsApi {
         let pause = wire::pause_workflow(call.message.clone()).map_err(status::bad_request)?;
         Caller::current().verify_workflow(pause.workflow.as_str())?;
         let partitions = self.0.partitions_for(call.hop)?;
-        for partition in &partitions {
-            let (level, what) = (levels::PAUSED_WORKFLOWS, "paused workflows need");
-            self.0.verify_level(partition, level, what).await?;
-        }
         let convert = |reply, position| match reply {
             Reply::Done => Ok(v1::SetPausedReply {
                 positions: vec![position],

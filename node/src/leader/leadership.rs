@@ -192,12 +192,19 @@ impl LeaderTask {
         self.correct_clock().await;
         let group = self.partition.number;
         tracing::info!(group, epoch, "acts as leader");
+        if state.level < levels::OLDEST_SERVED {
+            let (stored, served) = (state.level, levels::OLDEST_SERVED);
+            tracing::info!(
+                group,
+                "feature level raised from {stored} to {served}, the oldest that this release serves"
+            );
+        }
         metrics::counter!("holdfast_raft_leader_changes_total", "group" => group.to_string())
             .increment(1);
         metrics::counter!("holdfast_leases_carried_over_total", "group" => group.to_string())
             .increment(self.core.view().lease_count() as u64);
         self.handle_input(Input::BecameLeader(Epoch(epoch))).await;
-        self.raise_level(); // Immediately, so that a new cluster has no history of the first level.
+        self.raise_level(); // Immediately, because calls wait for the first batch of old data and of a new cluster.
     }
 }
 

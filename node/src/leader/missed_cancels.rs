@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use holdfast_proto::v1::{self, to_worker::Message};
 use holdfast_scheduler::{
-    ids::{Protocol, SessionId},
+    ids::SessionId,
     rows::{Fault, ReadRows},
     values::run::Run,
 };
@@ -57,10 +57,7 @@ fn replay(
     run: &Run,
 ) -> Result<Option<(SessionId, Vec<v1::Replay>)>, Fault> {
     let mut workers = partition.workers_with_code_of(run).into_iter();
-    let worker = workers.find(|session| {
-        session.protocol >= Protocol::WITHDRAWS_DROPPED
-            && partition.streams.of(session.id).is_some()
-    });
+    let worker = workers.find(|session| partition.streams.of(session.id).is_some());
     let (Some(worker), Some(last)) = (worker, &run.driver.last_advance) else {
         return Ok(None);
     };

@@ -18,7 +18,7 @@ use holdfast_scheduler::{
     explain,
     ids::{FeatureLevel, Fence, Name, RunId},
     leader::{Input, LeaderCore, LeaseTimes},
-    levels, limit_families,
+    limit_families,
     reply::Reply,
     rows::TypedRows,
     time::Timestamp,
@@ -99,9 +99,6 @@ impl LeaderTask {
             behind_ms = -ahead_ms,
             "the group clock jumps forward to the clocks of most nodes, as after a suspend; overdue timers fire now"
         );
-        if clock.stamp().level < levels::CLOCK_JUMPS.0 {
-            return clock.jump_to(to); // Some members may not know the command.
-        }
         let clock = Arc::clone(clock);
         let jump = LeaderCommand::JumpClock(to).into();
         self.partition.replica.propose_with(jump, move |result| {
@@ -207,33 +204,24 @@ impl LeaderTask {
     }
 
     /// Raises the feature level when every member supports a newer one, and no operator holds it. Members cannot return
-    /// to an older release after that.
+    /// to an older release after that. Data below the oldest served level rises to that one without any condition.
     pub(super) fn raise_level(&self) {
         let partition = &self.partition;
         let current = partition.clock.stamp().level;
         let common = partition.replica.common_level();
-        let Some(level) = common.filter(|level| *level > current) else {
+        if let Some(level) = common.filter(|level| *level > current) {
+            tracing::info!(
+                group = partition.number,
+                "feature level raised from {current} to {level}, which every member supports; older releases cannot read the data any more"
+            );
+            partition.clock.raise_level(FeatureLevel(level));
+        } else if partition.is_served() {
             return;
-        };
-        tracing::info!(
-            group = partition.number,
-            "feature level raised from {current} to {level}, which every member supports; older releases cannot read the data any more"
-        );
-        partition.clock.raise_level(FeatureLevel(level));
-        // This entry carries the level. If it is lost, the next command carries it.
+        }
+        // This entry carries the level. If it is lost, the next command carries it. A partition that is not served gets
+        // no commands, so it comes here again.
         let carrier = Proposal::from(ClientCommand::Noop(Bytes::new()));
         partition.replica.propose_with(carrier, |_| {});
-        // The workers attach again at this node, with the newer protocol.
-        partition.streams.end_outdated(&partition.moved_message());
-        // From this level on, workers get the longer default term of `wan` when they attach.
-        let is_wan = self
-            .node
-            .settings
-            .get("raft.profile")
-            .is_some_and(|profile| profile == "wan");
-        if is_wan && (current + 1..=level).contains(&levels::LONGER_WAN_LEASES.0) {
-            partition.streams.end_all(&partition.moved_message());
-        }
     }
 
     /// Logs which runs are stalled, and why. Errors of users stay out of the log, because they may repeat payloads.
@@ -318,9 +306,6 @@ impl LeaderTask {
 
     /// Deletes limits with a key that nothing uses any more. Each call checks a part of the limits.
     async fn tidy_limits(&mut self) {
-        if self.partition.clock.stamp().level < levels::LIMIT_FAMILIES.0 {
-            return; // Some members may not know the command.
-        }
         let (after, now) = (self.tidied_limit.take(), self.now());
         let find =
             move |rows: &SnapshotRows<'_, '_>| limit_families::untidy(rows, after.as_ref(), now);

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use holdfast_raft::{Freshness, ProposeError};
 use holdfast_scheduler::{
     entry::{LeaderCommand, RunSchedule},
-    ids::{FeatureLevel, Name},
+    ids::Name,
     reply::Reply,
     rows::TypedRows,
     values::schedule::Schedule,
@@ -32,12 +32,10 @@ impl LeaderTask {
                 sleep(RETRY_INTERVAL).await;
                 return ended(Err(ProposeError::Unknown));
             }
-            let Ok((schedule, level)) = read(&partition, &name).await else {
+            let Ok(schedule) = read(&partition, &name).await else {
                 return ended(Err(ProposeError::Unknown)); // `core` proposes it again.
             };
-            let passed = schedule
-                .as_ref()
-                .map(|schedule| due_times(schedule, now, level));
+            let passed = schedule.as_ref().map(|schedule| due_times(schedule, now));
             let passed = match passed.transpose() {
                 Ok(passed) => passed.flatten(),
                 Err(error) => {
@@ -65,17 +63,11 @@ impl LeaderTask {
     }
 }
 
-/// The schedule, and the feature level that all replicas have reached when they apply the next command.
-async fn read(
-    partition: &Partition,
-    name: &Name,
-) -> Result<(Option<Arc<Schedule>>, FeatureLevel), ()> {
+async fn read(partition: &Partition, name: &Name) -> Result<Option<Arc<Schedule>>, ()> {
     let name = name.clone();
     let replica = &partition.replica;
     let read = replica.read(Freshness::Stale, move |rows| {
-        let rows = SnapshotRows(rows);
-        let level = rows.partition()?.unwrap_or_default().level;
-        rows.schedule(&name).map(|schedule| (schedule, level))
+        SnapshotRows(rows).schedule(&name)
     });
     let (found, _) = read.await.map_err(|_| ())?;
     found.map_err(|_| ())

@@ -8,11 +8,10 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use tokio::sync::watch;
 
-use holdfast_raft::{Freshness, StampSource};
+use holdfast_raft::Freshness;
 use holdfast_scheduler::{
     entry::{LeaderCommand, RecordDurations},
     ids::{LogIndex, Name},
-    levels,
     reply::Status,
     rows::TypedRows,
     time::Timestamp,
@@ -67,12 +66,9 @@ struct Recorder {
 }
 
 impl Recorder {
-    /// `None` unless this node leads, and all members know the command.
+    /// `None` unless this node leads.
     async fn begin(partition: &Partition) -> Option<Self> {
         let epoch = partition.clock.epoch()?;
-        if partition.clock.stamp().level < levels::DURATIONS.0 {
-            return None;
-        }
         // The entry that began the epoch is applied, and so are all commands of earlier leaders that count.
         let read = partition.replica.read(Freshness::Stale, |rows| {
             SnapshotRows(rows).durations_up_to()

@@ -12,7 +12,7 @@ use super::{
     gauges::NAMED_GAUGES,
     process,
 };
-use crate::{api::work::PROTOCOLS, diagnostics::recent_trouble};
+use crate::{api::work::PROTOCOL, diagnostics::recent_trouble};
 
 /// From 50 µs, which is less than one sync, to 10 s, which is more than any timeout of the server.
 pub(super) const SECONDS: [f64; 17] = [
@@ -69,7 +69,7 @@ fn install() -> Option<PrometheusHandle> {
     describe();
     let version = env!("CARGO_PKG_VERSION");
     let revision = option_env!("HOLDFAST_REVISION").unwrap_or_default();
-    metrics::gauge!("holdfast_build_info", "version" => version, "revision" => revision, "protocol" => PROTOCOLS.end().to_string()).set(1.0);
+    metrics::gauge!("holdfast_build_info", "version" => version, "revision" => revision, "protocol" => PROTOCOL.to_string()).set(1.0);
     Some(handle)
 }
 

@@ -4,7 +4,7 @@ use std::{
     collections::HashMap,
     sync::{
         Arc,
-        atomic::{AtomicU32, AtomicU64, AtomicUsize},
+        atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize},
     },
     time::Duration,
 };
@@ -173,6 +173,7 @@ fn open_partition(
         replica,
         indexes,
         read_fault: Mutex::default(),
+        has_served_level: AtomicBool::new(false),
         input_shapes,
         clock,
         streams: Streams::default(),

@@ -32,7 +32,7 @@ use super::connections::{self, Limits, OpenConnections, TlsPort};
 use crate::{
     api::{
         Api,
-        access::{Access, stream_token::SentToken},
+        access::stream_token::SentToken,
         audit::AuditApi,
         backups::BackupsApi,
         call_counters::{self, CallCounters},
@@ -49,6 +49,7 @@ use crate::{
         schedules::SchedulesApi,
         steps::StepsApi,
         streams::{self, StreamsApi},
+        upgrade_gate,
         waits::WaitsApi,
         work::WorkApi,
         workers::{QueuesApi, WorkersApi},
@@ -73,11 +74,10 @@ pub struct Encryption {
 
 /// What decides about a request before it reaches its route.
 struct Checks {
-    node: holdfast_raft::NodeId,
+    api: Arc<Api>,
     /// `None` without TLS.
     tls: Option<Arc<TlsSettings>>,
     guard: Guard,
-    access: Arc<Access>,
     memory: Arc<Semaphore>,
     calls: CallCounters,
 }
@@ -90,13 +90,13 @@ async fn check(State(checks): State<Arc<Checks>>, mut request: Request, next: Ne
         return refusal;
     }
     if request.uri().path() == probe::PATH {
-        return probe::answer(checks.node);
+        return probe::answer(checks.api.groups.this().id);
     }
     let token = SentToken::of(&mut request);
     let has_token = || {
         token
             .as_ref()
-            .is_some_and(|token| checks.access.is_valid(token))
+            .is_some_and(|token| checks.api.access.is_valid(token))
     };
     let sender = match checks.guard.admitted_sender(&request, has_token) {
         Ok(sender) => sender,
@@ -104,16 +104,27 @@ async fn check(State(checks): State<Arc<Checks>>, mut request: Request, next: Ne
     };
     let is_grpc = http::is_grpc(request.uri());
     let is_event_source = streams::is_from_event_source(&request);
-    let permission = checks
+    let mut permission = checks
+        .api
         .access
         .permit(&mut request, token.as_ref(), is_grpc)
         .await;
+    if permission.is_ok()
+        && upgrade_gate::is_held_back(&checks.api, &request, is_grpc)
+        && let Err(refusal) = Box::pin(upgrade_gate::wait_until_served(&checks.api)).await
+    {
+        permission = Err(if is_grpc {
+            refusal.into_http()
+        } else {
+            http::problem(refusal)
+        });
+    }
     let mut response = match permission {
         Ok(permission) => {
             let next = |request| answer(&checks.calls, request, is_grpc, next);
             let limited = memory::limit(&checks.memory, request, is_grpc, next);
             let response = permission.caller.clone().scope(limited).await;
-            checks.access.guard(permission, response, is_grpc)
+            checks.api.access.guard(permission, response, is_grpc)
         }
         Err(refusal) => refusal,
     };
@@ -179,10 +190,9 @@ pub(crate) async fn serve(
         None => (None, None),
     };
     let checks = Checks {
-        node: api.groups.this().id,
+        api: Arc::clone(&api),
         tls: tls_settings,
         guard: http.guard(&listener),
-        access: Arc::clone(&api.access),
         memory: memory::pool(),
         calls: CallCounters::default(),
     };

@@ -9,7 +9,7 @@ use holdfast_raft::Slowness;
 
 use super::slow_nodes;
 use crate::{
-    api::{Api, cluster::members::Members, probe},
+    api::{Api, cluster::members::Members, probe, upgrade_gate},
     metrics::gauges,
     partitions::Partition,
 };
@@ -51,17 +51,28 @@ impl Health {
             .then(|| slow_nodes::describe(this, slowness))
     }
 
-    fn partition_problem(partition: &Partition) -> Option<String> {
+    fn partition_problem(&self, partition: &Partition) -> Option<String> {
+        if let Some(failure) = partition.failure() {
+            return Some(failure);
+        }
+        let problem = Self::replication_problem(partition)
+            .or_else(|| (!partition.is_served()).then(upgrade_gate::why_not_served))?;
+        // A member that this node refuses is the likely cause.
+        Some(self.api.groups.older_member().unwrap_or(problem))
+    }
+
+    fn replication_problem(partition: &Partition) -> Option<String> {
         let status = partition.replica.status();
         let (committed, applied) = (status.committed.unwrap_or(0), status.applied.unwrap_or(0));
         let lag = committed.saturating_sub(applied);
-        match partition.failure() {
-            Some(failure) => Some(failure),
-            None if lag > LAG_MAX => Some(format!("{lag} entries behind")),
-            None if partition.replica.has_taken_part() => Members::of(&partition.replica).problem(),
+        if lag > LAG_MAX {
+            Some(format!("{lag} entries behind"))
+        } else if partition.replica.has_taken_part() {
+            Members::of(&partition.replica).problem()
+        } else {
             // It may have been removed while it was down. A restarted node also learns only from a leader what it
             // lacks.
-            None => Some("no leader has called this node since it started".to_owned()),
+            Some("no leader has called this node since it started".to_owned())
         }
     }
 
@@ -88,7 +99,7 @@ impl Health {
         ];
         for partition in partitions {
             let name = format!("partition {}", partition.number);
-            checks.push(check(&name, Self::partition_problem(&partition)));
+            checks.push(check(&name, self.partition_problem(&partition)));
         }
         checks
     }

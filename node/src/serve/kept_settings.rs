@@ -9,11 +9,9 @@ use std::{
 };
 
 use holdfast_proto::folder::{PRODUCTION_MARK, REGULAR_MARK};
-use holdfast_raft::StampSource;
 use holdfast_scheduler::{
     entry::{ClientCommand, SetSetting},
     ids::{Name, RequestId},
-    levels,
     rows::Fault,
 };
 use tokio::sync::watch;
@@ -162,7 +160,7 @@ async fn copy_retention(
     let values = kept::read(file).map_err(|errors| not_kept(file, errors))?;
     for partition in partitions.all() {
         partition.end_of_claim().await;
-        if !partition.is_led_here() || partition.clock.stamp().level < levels::CLUSTER_SETTINGS.0 {
+        if !partition.is_led_here() {
             continue;
         }
         let copies = copies_in(&partition).map_err(|fault| not_kept(file, fault))?;

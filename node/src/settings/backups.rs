@@ -7,10 +7,7 @@ use std::{
     time::Duration,
 };
 
-use holdfast_proto::{
-    forms::{duration, duration_or_seconds},
-    path,
-};
+use holdfast_proto::{forms::duration, path};
 use holdfast_scheduler::rows::{Fault, ReadRows};
 
 use super::{
@@ -136,9 +133,7 @@ pub(super) fn verify(name: &str, value: &str) -> Result<(), String> {
         TO => value.parse::<BackupLocation>().map(drop),
         KEEP if value.eq_ignore_ascii_case(FOREVER) => Ok(()),
         KEEP => lifetime_in_cluster(value).map(drop),
-        _ if duration_or_seconds(value)? < EVERY_MIN => {
-            Err(format!("expected at least {EVERY_MIN:?}"))
-        }
+        _ if duration(value)? < EVERY_MIN => Err(format!("expected at least {EVERY_MIN:?}")),
         _ => Ok(()),
     }
 }

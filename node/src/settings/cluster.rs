@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use holdfast_proto::{
     flag::flag,
-    forms::{duration, duration_in_words, duration_or_seconds, format_duration},
+    forms::{duration, duration_in_words, format_duration, lenient_duration},
 };
 use holdfast_raft::Replica;
 use holdfast_scheduler::{
@@ -141,7 +141,7 @@ pub fn verify(name: &str, value: &str) -> Result<(), String> {
         name if SETTINGS.iter().any(|(known, _)| *known == name) => {
             lifetime_in_cluster(value).map(drop)
         }
-        _ => duration_or_seconds(value).map(drop),
+        _ => duration(value).map(drop),
     };
     checked.map_err(|why| format!("{name}: {why}"))
 }
@@ -246,7 +246,7 @@ impl Notice {
         serde_json::from_slice(bytes).ok()
     }
 
-    /// The value of a setting. An older release may not announce it.
+    /// The value of a setting, if the node announces it.
     pub fn text(&self, name: &str) -> Option<&str> {
         self.settings.get(name).map(String::as_str)
     }
@@ -314,7 +314,7 @@ pub fn accepted_jump<R: ReadRows + ?Sized>(rows: &R) -> Result<Timestamp, Fault>
 /// Reads the time after which leaders spread. `None` if they never do.
 pub fn spread_after<R: ReadRows + ?Sized>(rows: &R) -> Result<Option<Duration>, Fault> {
     let stored = stored_value(rows, SPREAD_AFTER)?;
-    Ok(duration_or_seconds(stored.as_deref().unwrap_or(SPREAD_AFTER_DEFAULT)).ok())
+    Ok(lenient_duration(stored.as_deref().unwrap_or(SPREAD_AFTER_DEFAULT)).ok())
 }
 
 /// Reads the log filter of the cluster, in the form of the logger. One that only a newer release can read does not count.

@@ -100,10 +100,10 @@ impl Settings {
     pub fn with_kept(&self, file: &str, changes: Changes) -> Result<Self, SettingsError> {
         let file = self.data.join(file);
         let mut sources = self.sources.clone();
-        for (name, (kept, kept_in)) in read_sources(&file)? {
+        for (name, (kept, _)) in read_sources(&file)? {
             let (own, source) = &sources[name];
             if !is_given(own, source) || changes.excludes(name, &kept, own) {
-                sources.insert(name, (kept, kept_in));
+                sources.insert(name, (kept, Source::Kept(file.clone())));
             }
         }
         reader::apply_cluster_values(sources, &Values::new()).map_err(|mut errors| {

@@ -33,35 +33,11 @@ const CENTURY: Duration = Duration::from_hours(24 * 36_500);
 /// The lowest rate in bytes per second. A receiver gives up if a block of a snapshot takes too long.
 const SNAPSHOT_RATE_MIN: u64 = 1_000_000;
 
-impl Overrides {
-    /// Describes the variables that have no effect, because their names have one underscore instead of two. Earlier
-    /// releases have ignored them, so they must not prevent a start.
-    pub fn ignored_variables(&self) -> Vec<String> {
-        let settings = KEYS.iter().filter(|key| key.name.contains('.'));
-        let names = settings.map(|key| {
-            let name = key.name.replace('.', "__").to_ascii_uppercase();
-            (key.name, format!("{ENVIRONMENT_PREFIX}{name}"))
-        });
-        let ignored = names.filter_map(|(setting, name)| {
-            let typed = name.replace("__", "_");
-            let mut variables = self.environment.iter();
-            let is_set = variables.any(|(variable, value)| *variable == typed && !value.is_empty());
-            is_set.then(|| {
-                format!(
-                    "{typed} has no effect; the variable for {setting} has two underscores: {name}"
-                )
-            })
-        });
-        ignored.collect()
-    }
-}
-
 #[derive(Default)]
 pub(super) struct Reader {
     values: Sources,
     errors: Vec<String>,
     unclear: Vec<String>,
-    without_unit: Vec<String>,
     /// Whether the file could not be read. Settings that seem to be missing may be in it.
     lacks_file: bool,
 }
@@ -85,11 +61,25 @@ impl Reader {
             let is_setting = name.contains('.') || name == "insecure";
             if is_setting && !(value.is_empty() && has_default(&name)) {
                 self.set(&name, value.clone(), Source::Environment(variable.clone()));
+            } else if !value.is_empty() {
+                self.refuse_if_misspelled(variable, &name);
             }
         }
         for (name, value) in &overrides.flags {
             self.set(name, value.clone(), Source::Flag);
         }
+    }
+
+    /// Refuses the variable of a setting that has one underscore instead of two. `name` is in lower case, without the prefix.
+    fn refuse_if_misspelled(&mut self, variable: &str, name: &str) {
+        let Some(key) = KEYS.iter().find(|key| key.name.replace('.', "_") == name) else {
+            return;
+        };
+        let right = key.name.replace('.', "__").to_ascii_uppercase();
+        self.error(format!(
+            "unknown variable {variable}; the one for {} has two underscores: {ENVIRONMENT_PREFIX}{right}",
+            key.name
+        ));
     }
 
     fn read_file(&mut self, path: &Path) {
@@ -179,11 +169,15 @@ impl Reader {
         split_list(&self.text(name)).map(str::to_owned).collect()
     }
 
-    /// An invalid seed does not prevent a start, because a node also starts if its seeds do not answer.
-    fn seeds(&self) -> Vec<String> {
-        let seeds = self.list("cluster.seeds").into_iter();
-        let seeds = seeds.map(|seed| address::parse(&seed, address::PEER_PORT).unwrap_or(seed));
-        seeds.collect()
+    fn seeds(&mut self) -> Vec<String> {
+        self.parse("cluster.seeds", Vec::new(), |text| {
+            let parse = |seed| {
+                address::parse(seed, address::PEER_PORT).map_err(|_| format!(
+                    "{seed:?} cannot be used; expected peer addresses with commas between them, such as 10.0.0.1:7101,10.0.0.2:7101"
+                ))
+            };
+            split_list(text).map(parse).collect()
+        })
     }
 
     fn optional(&self, name: &'static str) -> Option<String> {
@@ -228,8 +222,7 @@ impl Reader {
         })
     }
 
-    /// Reads the address at which others reach one on which this node listens. Earlier releases have accepted every text
-    /// that ends with a port, so `Settings::warnings` reports what else is wrong with it.
+    /// Reads the address at which others reach one on which this node listens.
     fn advertised(
         &mut self,
         name: &'static str,
@@ -244,15 +237,11 @@ impl Reader {
             }
             return None;
         };
-        let typed = address::without_scheme(&value);
-        if let Ok(address) = address::parse_complete(typed, usual_port) {
-            return Some(address);
-        }
-        let port = typed.rsplit_once(':').map(|(_, port)| port.parse::<u16>());
-        if !matches!(port, Some(Ok(_))) {
-            self.error(format!("{name} = {value:?}: expected HOST:PORT"));
-        }
-        Some(typed.to_owned())
+        let address = address::parse_complete(address::without_scheme(&value), usual_port)
+            .and_then(|address| address::parse_reachable(&address, usual_port));
+        address
+            .inspect_err(|why| self.error(format!("{name} = {value:?}: expected HOST:PORT; {why}")))
+            .ok()
     }
 
     /// An error does not repeat the value, which may be the key itself by mistake.
@@ -283,17 +272,16 @@ impl Reader {
         })
     }
 
-    /// `10` is in seconds. `3M` is unclear, but earlier releases have accepted it, so it does not prevent a start.
+    /// A stored value such as `10` or `3M` keeps the meaning with which an earlier release has accepted it.
     fn duration(&mut self, name: &'static str) -> Duration {
+        let Some(why) = self.doubt_about(name) else {
+            return self.parse(name, Duration::from_secs(1), forms::duration);
+        };
         let duration = self.parse(name, Duration::from_secs(1), forms::lenient_duration);
-        if let Some(warning) = forms::unit_warning(&self.text(name)) {
-            self.without_unit.push(format!("{name}: {warning}"));
-        } else if let Some(why) = self.doubt_about(name) {
-            let taken = forms::duration_in_words(duration);
-            self.unclear.push(format!(
-                "{name}: {why}; until then, this node takes it for {taken}"
-            ));
-        }
+        let taken = forms::duration_in_words(duration);
+        self.unclear.push(format!(
+            "{name}: {why}; until then, this node takes it for {taken}"
+        ));
         duration
     }
 
@@ -308,11 +296,13 @@ impl Reader {
         CENTURY
     }
 
-    /// Says why a duration can be read in several ways.
+    /// Says why a stored duration can be read in several ways. It must not prevent a start, unlike one that a person gives.
     fn doubt_about(&self, name: &'static str) -> Option<String> {
-        let text = self.text(name);
-        forms::lenient_duration(&text).ok()?;
-        forms::duration(&text).err()
+        let (text, Source::Cluster | Source::Kept(_)) = self.values.get(name)? else {
+            return None;
+        };
+        forms::lenient_duration(text).ok()?;
+        forms::duration(text).err()
     }
 
     /// `None` for an empty value. An earlier release may have created a folder with a name such as `~`, which stays in use.
@@ -440,8 +430,23 @@ impl Reader {
         listen
     }
 
+    /// With an explicit `tls.mode = off`, the other values may be there for later.
+    fn refuse_tls_without_mode(&mut self) {
+        let given = self.values.iter().filter(|(name, (value, source))| {
+            name.starts_with("tls.") && !value.is_empty() && *source != Source::Default
+        });
+        let names: Vec<&str> = given.map(|(name, _)| *name).collect();
+        if !names.is_empty() && !names.contains(&"tls.mode") {
+            self.error(format!(
+                "{}: no effect without tls.mode; set tls.mode = require, accept while you change a cluster to TLS, or off",
+                names.join(", ")
+            ));
+        }
+    }
+
     fn settings(&mut self) -> Settings {
         let insecure = self.parse("insecure", false, forms::flag);
+        self.refuse_tls_without_mode();
         let tls = self.tls();
         let requires_tls = tls.as_ref().is_some_and(|tls| tls.is_required);
         let listen = self.listen(insecure || requires_tls);
@@ -506,7 +511,6 @@ impl Reader {
             sources: self.values.clone(),
             own_sources: self.values.clone(),
             unclear: self.unclear.clone(),
-            without_unit: self.without_unit.clone(),
         }
     }
 
@@ -660,28 +664,5 @@ fn optional_loopback(text: &str) -> Result<Option<SocketAddr>, String> {
         Ok(address) if address.ip().is_loopback() => Ok(Some(address)),
         _ if text.is_empty() => Ok(None),
         _ => Err("expected a loopback address, such as 127.0.0.1:7400".to_owned()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_variable_that_lacks_an_underscore_is_reported_with_the_right_name() {
-        let names = [
-            "HOLDFAST_RAFT_KEEP_ENTRIES",
-            "HOLDFAST_LEASE__TERM",
-            "HOLDFAST_INSECURE",
-            "HOLDFAST_KEY_FILE",
-        ];
-        let overrides = Overrides {
-            environment: names.map(|name| (name.to_owned(), "9".to_owned())).into(),
-            ..Overrides::default()
-        };
-        let ignored = overrides.ignored_variables();
-        assert_eq!(ignored.len(), 1, "{ignored:?}");
-        assert!(ignored[0].starts_with("HOLDFAST_RAFT_KEEP_ENTRIES has no effect"));
-        assert!(ignored[0].ends_with(": HOLDFAST_RAFT__KEEP_ENTRIES"));
     }
 }

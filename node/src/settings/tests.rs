@@ -170,20 +170,17 @@ fn other_addresses_than_loopback_need_insecure_and_an_address_for_clients() {
 }
 
 #[test]
-fn an_advertised_url_is_an_address_and_one_that_nobody_can_use_causes_a_warning() {
-    let advertised = |value: &str| {
-        let flags = flags().set("advertise.api", value);
-        let settings = Settings::load(&flags).unwrap();
-        (settings.warnings(), settings.advertise.api.unwrap())
-    };
+fn an_advertised_url_is_an_address_and_one_that_nobody_can_use_is_refused() {
     for url in ["http://127.0.0.1:7200", "https://127.0.0.1:7200/"] {
-        assert_eq!(advertised(url), (vec![], "127.0.0.1:7200".to_owned()));
+        let settings = Settings::load(&flags().set("advertise.api", url)).unwrap();
+        assert_eq!(settings.advertise.api.unwrap(), "127.0.0.1:7200");
     }
     for useless in ["0.0.0.0:7300", ":7300"] {
-        let (warnings, address) = advertised(useless);
-        assert_eq!(address, useless);
-        assert_eq!(warnings.len(), 1, "{warnings:?}");
-        assert!(warnings[0].starts_with(&format!("advertise.api: {useless:?}")));
+        let refused = errors(&flags().set("advertise.api", useless));
+        assert!(
+            refused[0].starts_with(&format!("advertise.api = {useless:?}")),
+            "{refused:?}"
+        );
     }
     let without_port = errors(&flags().set("advertise.api", "n1"));
     assert!(without_port[0].contains("expected HOST:PORT"));
@@ -191,9 +188,9 @@ fn an_advertised_url_is_an_address_and_one_that_nobody_can_use_causes_a_warning(
 
 #[test]
 fn a_seed_without_a_port_has_the_default_port_for_other_nodes() {
-    let seeds = flags().set("cluster.seeds", "n2, 10.0.0.3:7201, not an address");
+    let seeds = flags().set("cluster.seeds", "n2, 10.0.0.3:7201");
     let settings = Settings::load(&seeds).unwrap();
-    let expected = ["n2:7101", "10.0.0.3:7201", "not an address"];
+    let expected = ["n2:7101", "10.0.0.3:7201"];
     assert_eq!(settings.seeds, expected);
 }
 
@@ -210,18 +207,14 @@ fn the_names_of_a_node_are_host_names_or_urls() {
 }
 
 #[test]
-fn seeds_that_cannot_be_used_cause_one_warning_with_the_right_form() {
-    let warnings = |seeds: &str| {
-        let settings = Settings::load(&flags().set("cluster.seeds", seeds));
-        settings.unwrap().warnings()
-    };
-    assert!(warnings("n2, 10.0.0.3:7201").is_empty());
+fn a_seed_that_cannot_be_used_is_refused_with_the_right_form() {
     for useless in ["a:7101;b:7201", "n2:71010", ":7101"] {
-        let warnings = warnings(&format!("n1:7101,{useless}"));
-        assert_eq!(warnings.len(), 1, "{warnings:?}");
-        let named = format!("cluster.seeds: {useless:?} cannot be used");
-        assert!(warnings[0].starts_with(&named), "{warnings:?}");
-        assert!(warnings[0].contains("10.0.0.1:7101,10.0.0.2:7101"));
+        let refused = errors(&flags().set("cluster.seeds", format!("n1:7101,{useless}")));
+        assert!(
+            refused[0].contains(&format!("{useless:?} cannot be used")),
+            "{refused:?}"
+        );
+        assert!(refused[0].contains("10.0.0.1:7101,10.0.0.2:7101"));
     }
 }
 
@@ -244,8 +237,50 @@ fn every_setting_for_tests_causes_a_warning() {
 }
 
 #[test]
-fn a_node_with_an_unclear_retention_starts_and_deletes_nothing_and_names_it() {
-    let load = |value: &str| Settings::load(&flags().set("retention.failed", value)).unwrap();
+fn a_duration_that_can_be_read_in_several_ways_is_refused() {
+    for name in ["lease.term", "retention.failed"] {
+        for (value, cause) in [("3M", "could mean minutes"), ("30", "has no unit")] {
+            let refused = errors(&flags().set(name, value));
+            assert!(
+                refused[0].starts_with(name) && refused[0].contains(cause),
+                "{refused:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_variable_with_one_underscore_instead_of_two_is_refused_with_its_right_name() {
+    let mut overrides = flags();
+    let names = [
+        "HOLDFAST_RAFT_KEEP_ENTRIES",
+        "HOLDFAST_RAFT__SNAPSHOT_ENTRIES",
+        "HOLDFAST_KEY_FILE",
+    ];
+    overrides.environment = names.map(|name| (name.to_owned(), "9".to_owned())).into();
+    let refused = errors(&overrides);
+    assert_eq!(refused.len(), 1, "{refused:?}");
+    assert!(
+        refused[0].ends_with("HOLDFAST_RAFT__KEEP_ENTRIES"),
+        "{refused:?}"
+    );
+}
+
+/// The settings of a node whose folder has kept this value.
+fn with_kept(name: &str, value: &str) -> Settings {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(
+        folder.path().join(kept::FILE),
+        format!("{name} = {value:?}"),
+    )
+    .unwrap();
+    let given = Settings::load(&flags().set("node.data", folder.path().display())).unwrap();
+    given.with_kept(kept::FILE, kept::Changes::Longer).unwrap()
+}
+
+#[test]
+fn a_node_whose_folder_has_kept_an_unclear_retention_starts_and_deletes_nothing_and_names_it() {
+    let load = |value| with_kept("retention.failed", value);
     for (value, cause) in [("3M", "could mean minutes"), ("7", "has no unit")] {
         let settings = load(value);
         let named = format!("retention.failed: \"{value}\" {cause}");
@@ -257,10 +292,15 @@ fn a_node_with_an_unclear_retention_starts_and_deletes_nothing_and_names_it() {
 }
 
 #[test]
-fn another_unclear_duration_keeps_its_meaning_and_is_named() {
-    let settings = Settings::load(&flags().set("lease.term", "2M")).unwrap();
+fn another_unclear_duration_that_is_stored_keeps_its_meaning_and_is_named() {
+    let settings = with_kept("lease.term", "2M");
     assert_eq!(settings.lease.term, Duration::from_mins(2));
     assert!(settings.unclear[0].ends_with("takes it for 2 minutes"));
+    let of_cluster = at_start::Values::from([("lease.term".to_owned(), "30".to_owned())]);
+    let settings = Settings::load(&flags())
+        .unwrap()
+        .with_cluster_values(&of_cluster);
+    assert_eq!(settings.unwrap().lease.term, Duration::from_secs(30));
 }
 
 #[test]
@@ -281,16 +321,15 @@ fn a_node_that_requires_tls_may_listen_anywhere_and_needs_its_certificates() {
 }
 
 #[test]
-fn a_certificate_without_a_tls_mode_causes_a_warning() {
-    let warnings = |flags: &Overrides| Settings::load(flags).unwrap().warnings();
+fn a_certificate_without_a_tls_mode_is_refused() {
     let without_mode = flags()
         .set("tls.certificate", "/x/n1.pem")
         .set("tls.clients", "certificate");
-    let warned = warnings(&without_mode);
-    assert_eq!(warned.len(), 1, "{warned:?}");
+    let refused = errors(&without_mode);
+    assert_eq!(refused.len(), 1, "{refused:?}");
     let expected = "tls.certificate, tls.clients: no effect without tls.mode";
-    assert!(warned[0].starts_with(expected), "{warned:?}");
-    assert!(warnings(&without_mode.set("tls.mode", "off")).is_empty());
+    assert!(refused[0].starts_with(expected), "{refused:?}");
+    assert!(Settings::load(&without_mode.set("tls.mode", "off")).is_ok());
 }
 
 #[test]

@@ -5,10 +5,8 @@ use std::time::Duration;
 use holdfast_proto::forms::format_duration;
 use holdfast_raft::Profile;
 
-use super::{LeaseSettings, STOP_MARGIN_ABOVE_LEASE, Settings, Source};
+use super::{LeaseSettings, STOP_MARGIN_ABOVE_LEASE, Settings};
 
-/// The default lease term of all profiles up to release 0.3.0.
-pub const TERM_OF_0_3_0: Duration = Duration::from_secs(5);
 /// A worker cancels its steps this long before they have to be over.
 const STOP_GRACE: Duration = Duration::from_millis(200);
 /// A worker may try the frozen node just before the election ends. It gives up and looks again within this time.
@@ -58,12 +56,6 @@ pub fn problem(profile: Profile, lease: LeaseSettings) -> Option<String> {
 impl Settings {
     pub fn timing_problem(&self) -> Option<String> {
         problem(self.profile, self.lease)
-    }
-
-    /// Whether release 0.3.0 has a shorter lease term with the same settings.
-    pub fn has_longer_term_than_0_3_0(&self) -> bool {
-        let is_default = matches!(self.sources.get("lease.term"), Some((_, Source::Default)));
-        is_default && self.lease.term > TERM_OF_0_3_0
     }
 }
 

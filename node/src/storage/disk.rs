@@ -290,8 +290,8 @@ impl Watcher {
     }
 }
 
-/// Below the hard mark, a node of an older release may lead, too, which does not report its space. If its disk is full, it
-/// gives leadership away in turn, and two full nodes do not exchange it before every other node was tried.
+/// Below the hard mark, a node that has not reported its space yet may lead, too. If its disk is full, it gives leadership
+/// away in turn, and two full nodes do not exchange it before every other node was tried.
 fn has_space(space: DiskSpace, needed: DiskSpace) -> bool {
     space >= needed || (space == DiskSpace::Unknown && needed != DiskSpace::Enough)
 }

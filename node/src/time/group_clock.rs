@@ -127,7 +127,7 @@ impl GroupClock {
         let median_ms = median_ms.unwrap_or_default();
         let behind_ms = difference(median_ms, measured_ms);
         let followed_max_ms = match state.known {
-            _ if level < levels::CLOCK_JUMPS || stored == Timestamp::default() => i64::MAX,
+            _ if stored == Timestamp::default() => i64::MAX,
             Some(_) => SLEWED_MAX_MS,
             None => RESTART_MAX_MS,
         };
@@ -257,7 +257,7 @@ impl GroupClock {
         let own_error_ms = difference(self.clock.wall_ms(), median_ms);
         let is_synchronized = self.is_synchronized() && own_error_ms.abs() <= SLEWED_MAX_MS;
         let is_accepted = median_ms <= accepted.0;
-        if was_suspended || is_synchronized || is_accepted || leading.level < levels::CLOCK_JUMPS {
+        if was_suspended || is_synchronized || is_accepted {
             return Some(Timestamp(median_ms));
         }
         if !std::mem::replace(&mut gap.is_refused, true) {
@@ -292,7 +292,8 @@ impl StampSource for GroupClock {
             let now = leading.now(self.clock.mono_ms());
             (leading.epoch, now, leading.level)
         });
-        let level = level.0;
+        // No command of this node is applied by older rules, not even one that it proposes before its epoch begins.
+        let level = level.max(levels::OLDEST_SERVED).0;
         EntryStamp {
             epoch,
             at_ms,
@@ -396,17 +397,18 @@ mod tests {
     fn a_follower_stamps_no_time_and_knows_that_of_the_leader() {
         let machine = Arc::new(ManualClock::default());
         let clock = GroupClock::new(Arc::clone(&machine) as Arc<dyn Clock>);
-        assert_eq!(stamp_of(&clock), (0, 0, 1));
+        assert_eq!(stamp_of(&clock), (0, 0, 9));
         assert_eq!(clock.approximate_now(Vec::new), Timestamp(START_MS));
         clock.hear(400);
         machine.pass(100);
         assert_eq!(clock.approximate_now(Vec::new), Timestamp(500));
         clock.start_leading(9, Timestamp(400), None, levels::RELEASE_0_1_0);
-        clock.raise_level(FeatureLevel(2));
-        assert_eq!(stamp_of(&clock), (9, 500, 2));
+        assert_eq!(stamp_of(&clock), (9, 500, 9), "old data rises at once");
+        clock.raise_level(FeatureLevel(10));
+        assert_eq!(stamp_of(&clock), (9, 500, 10));
         clock.stop_leading();
         machine.pass(100);
-        assert_eq!(stamp_of(&clock), (0, 0, 1));
+        assert_eq!(stamp_of(&clock), (0, 0, 9));
         assert_eq!(clock.approximate_now(Vec::new), Timestamp(600));
     }
 

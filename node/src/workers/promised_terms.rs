@@ -1,11 +1,9 @@
 //! The lease terms that workers may still rely on after the settings have changed.
 //!
 //! A worker with a stream gets its term from each leader. A worker without one keeps the `lease_ms` of its registration,
-//! so that is a part of its process ID, which nodes of all releases store.
+//! so that is a part of its process ID.
 
 use std::time::Duration;
-
-use crate::settings::timings::TERM_OF_0_3_0;
 
 const LEASE_MARK: &str = ":lease-";
 
@@ -42,10 +40,7 @@ pub(crate) fn term_of(
     stop_margin: Duration,
     earlier: Option<Duration>,
 ) -> Option<Duration> {
-    if let Some(lease) = lease_of(process) {
-        return Some(lease + stop_margin);
-    }
-    // Up to release 0.3.0, the ID of a worker without a stream was only a UUID without hyphens.
-    let is_of_0_3_0 = process.len() == 32 && process.bytes().all(|byte| byte.is_ascii_hexdigit());
-    earlier.max(is_of_0_3_0.then_some(TERM_OF_0_3_0))
+    lease_of(process)
+        .map(|lease| lease + stop_margin)
+        .or(earlier)
 }

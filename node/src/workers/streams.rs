@@ -76,10 +76,6 @@ pub struct AttachedWorker {
     pub queue: String,
     /// The workflow versions that it drives, such as `order@v1`.
     pub workflows: BTreeSet<String>,
-    /// Whether the worker supports a newer protocol than the cluster could agree on.
-    pub speaks_newer: bool,
-    /// Whether it declares limits that its session cannot store at the feature level of the cluster.
-    pub has_unstored_limits: bool,
     /// The workflows to which its API key is limited. `None` if it permits all.
     pub limited_to: Option<BTreeSet<Name>>,
     /// Whether the worker has no stream, and asks for steps with single calls. Each call names the steps that it has.
@@ -88,12 +84,6 @@ pub struct AttachedWorker {
     pub forwarded_by: Option<u64>,
     pub leases: HeldLeases,
     pub outputs: StepOutputs,
-}
-
-impl AttachedWorker {
-    pub fn awaits_level(&self) -> bool {
-        self.speaks_newer || self.has_unstored_limits
-    }
 }
 
 /// The sending side of an open stream. It is copied for each command of the worker.
@@ -134,7 +124,7 @@ impl Stream {
 
     /// Queues a message without waiting. Any thread may call this.
     pub fn send(&self, message: Outgoing) {
-        // Workers of earlier releases would not notice that a delivery before this one was lost.
+        // A message before this one was lost, so the worker has to attach again.
         if self.0.broken.is_cancelled() && !matches!(message, Outgoing::End(_)) {
             return;
         }
@@ -262,24 +252,11 @@ impl Streams {
         }
     }
 
-    /// Ends the streams of workers that get more from a higher feature level once they attach again.
-    pub fn end_outdated(&self, last: &v1::to_worker::Message) {
-        self.end_matching(last, AttachedWorker::awaits_level);
-    }
-
     /// Ends all streams whose workers attach again, and then get what they lack. A worker without a stream gets it at
     /// its next call.
     pub fn end_incomplete(&self, last: &v1::to_worker::Message) {
-        self.end_matching(last, |worker| !worker.polls);
-    }
-
-    fn end_matching(
-        &self,
-        last: &v1::to_worker::Message,
-        matches: impl Fn(&AttachedWorker) -> bool,
-    ) {
         let streams = self.open.lock();
-        for stream in streams.values().filter(|stream| matches(stream.worker())) {
+        for stream in streams.values().filter(|stream| !stream.worker().polls) {
             stream.end(last.clone());
         }
     }

@@ -3,10 +3,7 @@
 use holdfast_proto::v1::{self, from_worker::Message as From, outcome, to_worker::Message as To};
 use holdfast_scheduler::ids::RunId;
 
-use crate::{
-    harness::{Cluster, advance, hello, intent},
-    worker_with_protocol_3,
-};
+use crate::harness::{Cluster, advance, intent};
 
 fn partition_of(run: &str) -> u32 {
     RunId::new(run).unwrap().partition(2).0
@@ -26,7 +23,7 @@ fn child(entry: u32, run_id: &str) -> v1::Intent {
 async fn a_child_starts_in_the_partition_of_its_parent_and_is_refused_for_another_one() {
     let cluster = Cluster::formed(2).await;
     let partition = partition_of("order-1");
-    let mut worker = worker_with_protocol_3(&cluster, hello(partition)).await;
+    let mut worker = cluster.worker(partition).await;
     cluster.start("order-1").await;
     let drive = worker.drive().await;
     let mut ids = (0..).map(|number| format!("mail-{number}"));
@@ -78,7 +75,7 @@ async fn a_child_starts_in_the_partition_of_its_parent_and_is_refused_for_anothe
 #[tokio::test(flavor = "multi_thread")]
 async fn a_child_of_a_misspelled_workflow_counts_as_an_open_run_without_a_worker() {
     let cluster = Cluster::one_node().await;
-    let mut worker = worker_with_protocol_3(&cluster, hello(1)).await;
+    let mut worker = cluster.worker(1).await;
     cluster.start("order-1").await;
     let drive = worker.drive().await;
     let mut misspelled = child(0, "order-1~kid");

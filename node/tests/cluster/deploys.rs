@@ -9,7 +9,6 @@ use crate::{
     harness::{
         Cluster, Worker, advance, approve, attempt_outcome, charge, done, hello, wait_for_approval,
     },
-    worker_with_protocol_3,
 };
 
 /// So large that the node stores it in parts.
@@ -44,7 +43,7 @@ async fn waiting_run(cluster: &Cluster) -> Worker {
         workflows: vec![registered(1), registered(2)],
         ..hello(1)
     };
-    let mut worker = worker_with_protocol_3(cluster, hello).await;
+    let mut worker = cluster.worker_with(hello).await;
     cluster.start("order-1").await;
     let drive = worker.drive().await;
     assert_eq!(drive.version, 2);

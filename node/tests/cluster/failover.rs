@@ -100,26 +100,6 @@ async fn after_the_leader_is_killed_a_run_goes_on_where_it_was() {
 
 #[cfg(feature = "chaos")]
 #[tokio::test(flavor = "multi_thread")]
-async fn a_worker_that_attaches_just_after_an_election_uses_the_newest_protocol() {
-    let mut cluster = Cluster::formed(1).await;
-    let mut hello = crate::harness::hello(1);
-    hello.protocol_max = 2;
-    // The cluster uses this protocol once the leader knows that all nodes support it.
-    let began = std::time::Instant::now();
-    while cluster.worker_with(hello.clone()).await.welcome.protocol < 2 {
-        assert!(began.elapsed() < crate::harness::PATIENCE);
-        tokio::time::sleep(std::time::Duration::from_millis(50)).await;
-    }
-    let leader = cluster.leader(1).await;
-    holdfast_raft::failpoints::arm("lead::after-claim=sleep(1000)").unwrap();
-    cluster.nodes[leader].kill();
-    let worker = cluster.worker_with(hello).await;
-    holdfast_raft::failpoints::arm("").unwrap();
-    assert_eq!(worker.welcome.protocol, 2);
-}
-
-#[cfg(feature = "chaos")]
-#[tokio::test(flavor = "multi_thread")]
 async fn a_run_that_starts_just_after_an_election_has_its_whole_timeout() {
     let mut cluster = Cluster::formed(1).await;
     drop(cluster.worker(1).await); // It has registered the workflow.

@@ -5,14 +5,7 @@ use holdfast_proto::v1::{
     self, from_worker::Message as From, resolve_request::Answer, to_worker::Message as To,
 };
 
-use crate::{
-    harness::{
-        Cluster, Worker, advance, attempt_outcome, charge, complete, done, get, hello, intent,
-        start,
-    },
-    worker_with_protocol_3,
-    workers::next_report_outcome,
-};
+use crate::harness::{Cluster, Worker, advance, attempt_outcome, charge, done, get, intent, start};
 
 /// Saves the first value of an attempt at a step of run `order-1`.
 async fn save(worker: &mut Worker, grant: &v1::Grant, value: &str) -> v1::Saved {
@@ -33,7 +26,7 @@ async fn save(worker: &mut Worker, grant: &v1::Grant, value: &str) -> v1::Saved 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_saved_value_is_acknowledged_and_comes_with_the_next_attempt() {
     let cluster = Cluster::one_node().await;
-    let mut worker = worker_with_protocol_3(&cluster, hello(1)).await;
+    let mut worker = cluster.worker(1).await;
     cluster.start("order-1").await;
     let drive = worker.drive().await;
     let first = worker.advance(advance(&drive, 1, vec![], vec![charge(0)]));
@@ -64,33 +57,12 @@ async fn a_saved_value_is_acknowledged_and_comes_with_the_next_attempt() {
     assert_eq!(second.await.grants[0].saved, "\"job-1\"");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_worker_with_an_older_protocol_learns_why_it_cannot_send_saved_and_large_values() {
-    let cluster = Cluster::one_node().await;
-    let mut worker = cluster.worker(1).await;
-    let refused = save(&mut worker, &v1::Grant::default(), "1").await;
-    assert_eq!(refused.outcome(), v1::SaveOutcome::Refused);
-    let reason = refused.detail;
-    assert!(reason.contains("needs worker protocol 3"), "{reason}");
-    cluster.start("order-1").await;
-    let drive = worker.drive().await;
-    let large = v1::intent::Kind::Complete(vec![b'1'; 2_000_000].into());
-    let end = v1::Intent {
-        kind: Some(large),
-        ..complete(0)
-    };
-    let refused = worker.advance(advance(&drive, 1, vec![], vec![end])).await;
-    let reason = refused.detail;
-    assert!(reason.contains("the run's output has 2000000"), "{reason}");
-    worker.finish(&drive).await;
-}
-
 const TOKEN: &str = "0123456789abcdef0123456789abcdef";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_large_output_comes_back_whole_to_workers_and_people() {
     let cluster = Cluster::one_node().await;
-    let mut worker = worker_with_protocol_3(&cluster, hello(1)).await;
+    let mut worker = cluster.worker(1).await;
     cluster.start("order-1").await;
     let drive = worker.drive().await;
     let charged = worker.advance(advance(&drive, 1, vec![], vec![charge(0)]));
@@ -156,79 +128,4 @@ async fn assert_large_inputs_find_room_together(cluster: &Cluster) {
     for started in join_all(starts).await {
         assert!(started.unwrap().into_inner().created);
     }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_step_with_a_large_input_leaves_a_worker_of_an_older_release_for_a_current_one() {
-    let cluster = Cluster::one_node().await;
-    let mut driver = worker_with_protocol_3(&cluster, hello(1)).await;
-    let bank = |process: &str| v1::Hello {
-        queue: "bank".into(),
-        process: process.into(),
-        workflows: vec![],
-        ..hello(1)
-    };
-    let mut older = cluster.worker_with(bank("older")).await;
-    cluster.start("order-1").await;
-    let drive = driver.drive().await;
-    let mut large = charge(0);
-    if let Some(v1::intent::Kind::Step(step)) = &mut large.kind {
-        step.queue = "bank".into();
-        step.input = vec![b'1'; 300 * 1024].into();
-    }
-    let suspended = driver.advance(advance(&drive, 1, vec![], vec![large]));
-    assert_eq!(suspended.await.outcome(), v1::AdvanceOutcome::Suspended);
-    let refused = older.next().await;
-    assert!(matches!(refused, Some(To::Refused(_))), "{refused:?}");
-    assert_eq!(older.next().await, None, "the stream has ended");
-    let mut runs = cluster.runs(cluster.any());
-    let reply = runs.get(get("order-1")).await.unwrap().into_inner();
-    let error = &reply.run.unwrap().open[0].last_error;
-    assert!(error.contains("this worker cannot receive"), "{error}");
-
-    let mut current = worker_with_protocol_3(&cluster, bank("current")).await;
-    let execute = current.execute().await;
-    assert!(execute.attempt > 1, "the first attempt has failed");
-    assert_eq!(execute.input.len(), 300 * 1024);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_run_with_a_large_output_leaves_a_worker_of_an_older_release_for_a_current_one() {
-    let cluster = Cluster::one_node().await;
-    let bank = v1::Hello {
-        queue: "bank".into(),
-        process: "bank".into(),
-        workflows: vec![],
-        ..hello(1)
-    };
-    let mut bank = worker_with_protocol_3(&cluster, bank).await;
-    let mut older = cluster.worker(1).await;
-    cluster.start("order-1").await;
-    let drive = older.drive().await;
-    let (mut remote, mut local) = (charge(0), charge(1));
-    if let Some(v1::intent::Kind::Step(step)) = &mut remote.kind {
-        step.queue = "bank".into();
-    }
-    if let Some(key) = &mut local.key {
-        key.occurrence = 1;
-    }
-    let both = older.advance(advance(&drive, 1, vec![], vec![remote, local]));
-    assert_eq!(both.await.outcome(), v1::AdvanceOutcome::GoesOn);
-    let execute = bank.execute().await;
-    let large = v1::attempt_outcome::Kind::Done(vec![b'1'; 300 * 1024].into());
-    let report = v1::Report {
-        run: execute.run,
-        entry: execute.entry,
-        fence: execute.fence,
-        outcome: Some(attempt_outcome(large)),
-    };
-    bank.send(From::Report(report)).await;
-    let reported = next_report_outcome(&mut bank).await;
-    assert_eq!(reported, v1::ReportOutcome::Accepted);
-    let refused = older.next().await;
-    assert!(matches!(refused, Some(To::Refused(_))), "{refused:?}");
-
-    let mut current = worker_with_protocol_3(&cluster, hello(1)).await;
-    let next = current.drive().await;
-    assert!(next.run == "order-1" && next.fence > drive.fence);
 }

@@ -29,12 +29,10 @@ mod schedules;
 mod second_tries;
 mod shorter_terms;
 mod streams;
+mod upgrades;
 mod waits;
 mod workers;
 
-use std::time::{Duration, Instant};
-
-use harness::{Cluster, PATIENCE, Worker};
 use holdfast_node::settings::Overrides;
 use holdfast_proto::v1;
 use tonic::{Code, Status};
@@ -50,28 +48,6 @@ fn codes(refusal: &Status) -> (Code, String) {
 
 fn status_of(run: &v1::RunDescription) -> v1::RunStatus {
     run.summary.as_ref().unwrap().status()
-}
-
-async fn worker_with_protocol_3(cluster: &Cluster, hello: v1::Hello) -> Worker {
-    worker_with_protocol(cluster, hello, 3).await
-}
-
-/// Attaches a worker with this protocol, which the cluster uses once the leader knows that all nodes support it.
-async fn worker_with_protocol(cluster: &Cluster, hello: v1::Hello, protocol: u32) -> Worker {
-    let mut hello = v1::Hello {
-        protocol_max: protocol,
-        ..hello
-    };
-    let began = Instant::now();
-    loop {
-        let worker = cluster.worker_with(hello.clone()).await;
-        if worker.welcome.protocol == protocol {
-            return worker;
-        }
-        assert!(began.elapsed() < PATIENCE, "{:?}", worker.welcome);
-        hello.session = worker.welcome.session;
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
 }
 
 /// Lets workers keep their leases without heartbeats.

@@ -12,13 +12,10 @@ use holdfast_node::{
     settings::{Overrides, Settings},
     storage::release::LevelHold,
 };
-use holdfast_proto::v1::{
-    self, cluster_client::ClusterClient, requests_client::RequestsClient, runs_client::RunsClient,
-    streams_client::StreamsClient,
-};
+use holdfast_proto::v1::{self, cluster_client::ClusterClient, runs_client::RunsClient};
 use tonic::transport::{Channel, Endpoint};
 
-use crate::harness::{Cluster, PATIENCE, cart::request_with_start, http_get, settings_of, start};
+use crate::harness::{Cluster, PATIENCE, http_get, settings_of, start};
 
 /// Starts a node that belongs to no cluster yet.
 async fn start_node(data: &Path) -> (Node, Channel) {
@@ -95,101 +92,20 @@ async fn start_with_held_level(data: &Path) -> (Node, Channel, v1::ClusterStatus
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn requests_streams_and_waits_for_views_are_refused_while_the_feature_level_is_held() {
-    let folder = tempfile::tempdir().unwrap();
-    let (node, channel, _) = start_with_held_level(folder.path()).await;
-    let mut requests = RequestsClient::new(channel.clone());
-    let withdrawal = v1::WithdrawRequest {
-        run_id: "cart-7".into(),
-        request_id: "tea".into(),
-        try_number: 0,
-    };
-    let read = v1::ReadStreamRequest {
-        run_id: "cart-7".into(),
-        stream: "added".into(),
-        ..v1::ReadStreamRequest::default()
-    };
-    let view = v1::GetViewRequest {
-        run_id: "cart-7".into(),
-        name: "count".into(),
-        after: "none".into(),
-        wait_ms: 1,
-    };
-    for refused in [
-        requests
-            .send(request_with_start("cart-7", "add", "tea"))
-            .await
-            .err(),
-        requests.withdraw(withdrawal).await.err(),
-        StreamsClient::new(channel.clone()).read(read).await.err(),
-        RunsClient::new(channel).get_view(view).await.err(),
-    ] {
-        let refused = refused.unwrap();
-        assert!(refused.message().contains("upgrade.hold"), "{refused}");
-    }
-    node.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_start_with_a_tenant_is_refused_while_the_feature_level_is_held() {
-    let folder = tempfile::tempdir().unwrap();
-    let (node, channel, _) = start_with_held_level(folder.path()).await;
-    let request = v1::StartRequest {
-        tenant: Some("acme".into()),
-        ..start("order-1")
-    };
-    let refused = RunsClient::new(channel).start(request).await.unwrap_err();
-    assert!(
-        refused
-            .message()
-            .contains("tenants need a newer feature level"),
-        "{refused}"
-    );
-    node.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn rules_for_overlaps_and_a_workflow_for_trouble_are_refused_while_the_feature_level_is_held()
-{
-    let folder = tempfile::tempdir().unwrap();
-    let (node, channel, _) = start_with_held_level(folder.path()).await;
-    let event = v1::StartRequest {
-        run_id: "event-1".into(),
-        ..crate::overlaps::event(v1::StartRule::Skip, "k", 1)
-    };
-    let setting = v1::SetSettingRequest {
-        name: "trouble.workflow".into(),
-        value: "report".into(),
-        request_id: "r1".into(),
-    };
-    let started = RunsClient::new(channel.clone())
-        .start_with_overlap(event)
-        .await;
-    let set = ClusterClient::new(channel).set(setting).await;
-    for (refused, expected) in [
-        (started.unwrap_err(), "overlap need a newer feature level"),
-        (set.unwrap_err(), "trouble needs a newer feature level"),
-    ] {
-        assert!(refused.message().contains(expected), "{refused}");
-    }
-    node.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn the_feature_level_does_not_rise_before_an_operator_releases_it() {
     let folder = tempfile::tempdir().unwrap();
     let (node, channel, status) = start_with_held_level(folder.path()).await;
     let mut admin = ClusterClient::new(channel);
-    assert_eq!((status.groups[0].level, status.level_held_by), (1, vec![1]));
+    assert_eq!((status.groups[0].level, status.level_held_by), (9, vec![1]));
 
     let set = |name: &str, value: &str| v1::SetSettingRequest {
         name: name.into(),
         value: value.into(),
         request_id: "r1".into(),
     };
-    let refused = admin.set(set("retention.completed", "7d")).await;
-    let refused = refused.unwrap_err();
-    assert!(refused.message().contains("upgrade.hold"), "{refused}");
+    admin.set(set("retention.completed", "7d")).await.unwrap();
+    let status = wait_for_status(&mut admin, |_| true).await;
+    assert_eq!(status.groups[0].level, 9);
 
     admin.set(set("upgrade.hold", "false")).await.unwrap();
     let status = wait_for_newest_level(&mut admin).await;
@@ -205,107 +121,6 @@ async fn the_feature_level_does_not_rise_before_an_operator_releases_it() {
     assert!(!LevelHold::in_folder(folder.path()).is_set());
     node.stop().await;
     assert_restricted_at_a_start(folder.path()).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn the_role_starter_templates_and_a_common_log_filter_are_refused_until_the_upgrade_is_complete()
- {
-    let folder = tempfile::tempdir().unwrap();
-    let (node, channel, _) = start_with_held_level(folder.path()).await;
-    let key = v1::CreateKeyRequest {
-        name: "shop".into(),
-        hash: vec![7; 32].into(),
-        role: v1::Role::Starter.into(),
-        ..v1::CreateKeyRequest::default()
-    };
-    let mut keys = v1::keys_client::KeysClient::new(channel.clone());
-    let refused = keys.create(key).await.unwrap_err();
-    assert!(
-        refused.message().contains("starter needs a newer"),
-        "{refused}"
-    );
-    let filter = v1::SetSettingRequest {
-        name: "telemetry.log".into(),
-        value: "debug".into(),
-        request_id: "r1".into(),
-    };
-    let schedule = v1::CreateScheduleRequest {
-        name: "report".into(),
-        start: Some(v1::StartRequest {
-            workflow: "order".into(),
-            input: r#""{{date}}""#.into(),
-            ..Default::default()
-        }),
-        every_ms: 60_000,
-        input_is_template: true,
-        request_id: "r2".into(),
-        ..Default::default()
-    };
-    let mut schedules = v1::schedules_client::SchedulesClient::new(channel.clone());
-    let refused = schedules.create(schedule).await.unwrap_err();
-    assert!(refused.message().contains("need a newer"), "{refused}");
-    let refused = ClusterClient::new(channel).set(filter).await.unwrap_err();
-    assert!(
-        refused.message().contains("all nodes needs a newer"),
-        "{refused}"
-    );
-    node.stop().await;
-}
-
-#[cfg(feature = "chaos")]
-#[tokio::test(flavor = "multi_thread")]
-async fn a_worker_that_attaches_while_the_level_rises_is_told_to_attach_again() {
-    let folder = tempfile::tempdir().unwrap();
-    let (node, channel, _) = start_with_held_level(folder.path()).await;
-    let release = v1::SetSettingRequest {
-        name: "upgrade.hold".into(),
-        value: "false".into(),
-        request_id: "release".into(),
-    };
-    let mut admin = ClusterClient::new(channel.clone());
-    admin.set(release).await.unwrap();
-    // The level rises within a second. Before that, the node chooses the first protocol for the worker. It answers only
-    // afterwards.
-    holdfast_raft::failpoints::arm("reply::before=sleep(2000)@1").unwrap();
-    let mut hello = crate::harness::hello(1);
-    hello.protocol_max = 3;
-    let attached = crate::harness::Worker::attach(channel, hello).await;
-    holdfast_raft::failpoints::arm("").unwrap();
-    let mut worker = attached.unwrap();
-    if worker.welcome.protocol < 3 {
-        let last = worker.next().await;
-        let is_moved = matches!(last, Some(v1::to_worker::Message::Moved(_)));
-        assert!(is_moved, "{last:?}");
-    }
-    node.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn an_old_worker_with_limits_attaches_again_after_an_upgrade_so_that_the_cluster_knows_them()
-{
-    let folder = tempfile::tempdir().unwrap();
-    let (node, channel, _) = start_with_held_level(folder.path()).await;
-    let mut hello = crate::harness::hello(1);
-    hello.protocol_max = 1;
-    hello.limits = vec![v1::NamedLimit {
-        name: "crm".into(),
-        spec: Some(v1::LimitSpec {
-            concurrency: 2,
-            ..Default::default()
-        }),
-    }];
-    let attached = crate::harness::Worker::attach(channel.clone(), hello).await;
-    let mut worker = attached.unwrap();
-    let release = v1::SetSettingRequest {
-        name: "upgrade.hold".into(),
-        value: "false".into(),
-        request_id: "release".into(),
-    };
-    ClusterClient::new(channel).set(release).await.unwrap();
-    let last = worker.next().await;
-    let is_moved = matches!(last, Some(v1::to_worker::Message::Moved(_)));
-    assert!(is_moved, "{last:?}");
-    node.stop().await;
 }
 
 /// Checks that a start takes permissions from other users that an older release gave them. For that, the node has to

@@ -6,11 +6,9 @@ use tonic::Code;
 
 use crate::{
     harness::{Cluster, get, hello, start},
-    long_leases, worker_with_protocol,
+    long_leases,
 };
 
-/// The protocol with collected items.
-pub const PROTOCOL: u32 = 7;
 const HOUR_MS: u64 = 3_600_000;
 pub const RULES: [(StartRule, &str); 5] = [
     (StartRule::Skip, "skip"),
@@ -109,7 +107,7 @@ async fn starts_with_a_rule_work_through_a_follower() {
             entity: None,
         });
     }
-    let mut worker = worker_with_protocol(&cluster, hello, PROTOCOL).await;
+    let mut worker = cluster.worker_with(hello).await;
     let node = cluster.follower().await;
     let api = Follower {
         cluster,

@@ -11,8 +11,7 @@ use tonic::{Code, Response, Status};
 use crate::{
     harness::{Cluster, PATIENCE, Worker, advance, get, hello, intent, start},
     long_leases,
-    overlaps::{PROTOCOL, event},
-    worker_with_protocol, worker_with_protocol_3,
+    overlaps::event,
 };
 
 /// A cluster whose leaders stay where they are, with a worker for each partition.
@@ -21,7 +20,7 @@ async fn three_partitions() -> (Cluster, Vec<Worker>) {
     spread_after(&cluster, "never").await;
     let mut workers = Vec::new();
     for partition in 1..=3 {
-        workers.push(worker_with_protocol_3(&cluster, hello(partition)).await);
+        workers.push(cluster.worker(partition).await);
     }
     (cluster, workers)
 }
@@ -297,10 +296,7 @@ async fn each_partition_collects_items_and_reports_trouble_in_a_run_that_its_id_
         let mut hello = hello(partition);
         hello.workflows.push(hello.workflows[0].clone());
         hello.workflows[1].name = "report".into();
-        workers.insert(
-            partition,
-            worker_with_protocol(&cluster, hello, PROTOCOL).await,
-        );
+        workers.insert(partition, cluster.worker_with(hello).await);
     }
     let setting = v1::SetSettingRequest {
         name: "trouble.workflow".into(),

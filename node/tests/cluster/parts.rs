@@ -8,10 +8,7 @@ use holdfast_proto::{
 };
 use prost::Message;
 
-use crate::{
-    harness::{Cluster, PATIENCE, Worker, advance, attempt_outcome, charge, done, hello},
-    worker_with_protocol_3,
-};
+use crate::harness::{Cluster, PATIENCE, Worker, advance, attempt_outcome, charge, done, hello};
 
 /// Sends a message in parts, each after the node has confirmed the one before.
 async fn send_in_parts(worker: &mut Worker, message: From) {
@@ -34,7 +31,7 @@ async fn heartbeats_are_echoed_while_a_large_message_is_on_its_way() {
         accepts_parts: true,
         ..hello(1)
     };
-    let mut worker = worker_with_protocol_3(&cluster, hello).await;
+    let mut worker = cluster.worker_with(hello).await;
     cluster.start("order-1").await;
     let drive = worker.drive().await;
     let charged = worker.advance(advance(&drive, 1, vec![], vec![charge(0)]));

@@ -7,8 +7,8 @@ use tonic::Code;
 
 use crate::{
     codes,
-    harness::{Cluster, advance, approve, get, hello, intent, start},
-    status_of, worker_with_protocol_3,
+    harness::{Cluster, advance, approve, get, intent, start},
+    status_of,
 };
 
 #[tokio::test(flavor = "multi_thread")]
@@ -58,7 +58,7 @@ async fn a_start_that_waits_returns_the_result_on_every_node_and_also_when_it_is
 #[tokio::test(flavor = "multi_thread")]
 async fn a_start_that_waits_at_a_follower_does_not_return_the_failure_of_an_earlier_run() {
     let cluster = Cluster::formed(1).await;
-    let mut worker = worker_with_protocol_3(&cluster, hello(1)).await;
+    let mut worker = cluster.worker(1).await;
     let leader = cluster.leader(1).await;
     let (mut at_leader, at_follower) = (cluster.runs(leader), cluster.runs((leader + 1) % 3));
     // It depends on chance whether the follower has the new run when the leader answers.

@@ -12,10 +12,9 @@ use holdfast_proto::{
 use crate::{
     change,
     harness::{Cluster, PATIENCE, Worker, advance, cart, done, hello},
-    long_leases, worker_with_protocol,
+    long_leases,
 };
 
-const PROTOCOL: u32 = 8;
 const ACCOUNT: &str = "account";
 
 /// An entity, and the worker of its partition, which has no other runs.
@@ -43,7 +42,7 @@ impl Account {
 
     /// The worker keeps no functions, so each Drive has the whole request in progress.
     async fn attach(cluster: &Cluster, hello: &v1::Hello) -> Worker {
-        let mut worker = worker_with_protocol(cluster, hello.clone(), PROTOCOL).await;
+        let mut worker = cluster.worker_with(hello.clone()).await;
         let credit = v1::Credit {
             drives: 1000,
             steps: 1000,
@@ -135,7 +134,7 @@ impl Handler<'_> {
         self.drive.advance += 1;
         let results = std::mem::take(&mut self.results);
         let advance = v1::Advance {
-            protocol: PROTOCOL,
+            protocol: crate::harness::PROTOCOL,
             ..advance(&self.drive, self.drive.advance, results, intents)
         };
         let advanced = self.worker.advance(advance).await;

@@ -16,7 +16,7 @@ use crate::{
     harness::{
         Cluster, PATIENCE, Worker, charge,
         function::{Function, emit, hello_for, receive, returns},
-        hello, start, wait_until,
+        start, wait_until,
     },
     long_leases,
 };
@@ -104,7 +104,6 @@ async fn every_node_serves_the_readers_of_a_stream() {
     every_way_to_end_a_run_ends_its_readers(&cluster, &mut worker).await;
     a_reader_learns_that_batches_are_deleted(&cluster, &mut worker).await;
     a_reader_past_the_limit_is_refused_at_once(&cluster).await;
-    a_worker_with_an_older_protocol_cannot_emit(&cluster).await;
     #[cfg(feature = "chaos")]
     a_reader_is_woken_although_effects_were_dropped(&cluster, &mut worker).await;
 }
@@ -286,15 +285,6 @@ async fn a_reader_past_the_limit_is_refused_at_once(cluster: &Cluster) {
     for _ in 0..2 {
         read(cluster.channel(0), "talks", "").await.unwrap();
     }
-}
-
-async fn a_worker_with_an_older_protocol_cannot_emit(cluster: &Cluster) {
-    let mut old = hello(1);
-    old.workflows[0].name = "old".into();
-    let mut old = cluster.worker_with(old).await;
-    let answer = emit_from_step(&mut old, "talks", &v1::Grant::default(), 1).await;
-    assert_eq!(answer.outcome(), SaveOutcome::Refused);
-    assert!(answer.detail.contains("protocol 6"), "{answer:?}");
 }
 
 #[cfg(feature = "chaos")]

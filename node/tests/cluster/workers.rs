@@ -3,7 +3,6 @@
 use std::time::{Duration, Instant};
 
 use futures::FutureExt;
-use holdfast_node::{settings::Settings, storage::release::LevelHold};
 use holdfast_proto::v1::{self, from_worker::Message as From, to_worker::Message as To};
 
 use crate::{
@@ -11,7 +10,7 @@ use crate::{
         Cluster, PATIENCE, Worker, advance, approve, attempt_outcome, charge, complete, done,
         hello, paid, wait_for_approval,
     },
-    short_leases, status_of, worker_with_protocol_3,
+    short_leases, status_of,
 };
 
 #[tokio::test(flavor = "multi_thread")]
@@ -217,7 +216,7 @@ async fn a_worker_that_shuts_down_gets_no_more_runs() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_step_that_must_not_be_repeated_pauses_no_run_if_its_worker_leaves_before_it_begins() {
     let cluster = Cluster::one_node().await;
-    let mut leaving = worker_with_protocol_3(&cluster, hello(1)).await;
+    let mut leaving = cluster.worker(1).await;
     cluster.start("order-1").await;
     let drive = leaving.drive().await;
     let mut once = charge(0);
@@ -312,27 +311,6 @@ async fn workers_are_notified_when_a_run_is_quarantined_because_its_workers_died
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn workers_get_the_longer_term_of_wan_only_when_no_older_release_can_lead() {
-    let cluster = Cluster::formed_with(1, |overrides| {
-        let data = Settings::load(&overrides).unwrap().data;
-        LevelHold::in_folder(&data).set(true).unwrap();
-        overrides.set("raft.profile", "wan")
-    })
-    .await;
-    let mut worker = cluster.worker(1).await;
-    assert_eq!(worker.welcome.term_ms, 5_000);
-    let end_of_upgrade = v1::SetSettingRequest {
-        name: "upgrade.hold".into(),
-        value: "false".into(),
-        request_id: "r1".into(),
-    };
-    cluster.admin(0).set(end_of_upgrade).await.unwrap();
-    let last = worker.next().await;
-    assert!(matches!(last, Some(To::Moved(_))), "{last:?}");
-    assert_eq!(cluster.worker(1).await.welcome.term_ms, 12_000);
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn a_worker_gets_a_longer_lease_term_of_the_cluster_only_when_its_leader_waits_that_long() {
     const TERM: Duration = Duration::from_secs(4);
     let mut cluster = Cluster::formed_with(1, short_leases).await;
@@ -341,12 +319,7 @@ async fn a_worker_gets_a_longer_lease_term_of_the_cluster_only_when_its_leader_w
         value: "4s".into(),
         request_id: "r1".into(),
     };
-    let began = Instant::now();
-    // A cluster accepts settings when it knows that every node supports them.
-    while let Err(refused) = cluster.admin(0).set(set_term.clone()).await {
-        assert!(began.elapsed() < PATIENCE, "{refused}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    cluster.admin(0).set(set_term).await.unwrap();
     let began = Instant::now();
     loop {
         let attached = Instant::now();
@@ -487,7 +460,7 @@ async fn a_worker_learns_when_a_failed_step_is_tried_again() {
     assert_eq!(reported.next_try.unwrap().text, "next try in 12 s");
 }
 
-pub async fn next_report_outcome(worker: &mut Worker) -> v1::ReportOutcome {
+async fn next_report_outcome(worker: &mut Worker) -> v1::ReportOutcome {
     match worker.next().await {
         Some(To::Reported(reported)) => reported.outcome(),
         other => panic!("expected Reported, got {other:?}"),
@@ -588,7 +561,7 @@ async fn the_place_of_a_terminated_run_is_free_after_a_lease_term_if_its_worker_
         limits: vec![erp],
         ..hello(1)
     };
-    let mut worker = worker_with_protocol_3(&cluster, hello).await;
+    let mut worker = cluster.worker_with(hello).await;
     let mut limited = charge(0);
     if let Some(v1::intent::Kind::Step(step)) = &mut limited.kind {
         step.limits = vec!["erp".into()];

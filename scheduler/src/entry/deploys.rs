@@ -90,8 +90,7 @@ pub enum RestartPoint {
     Beginning,
     /// This step and everything that the workflow requested after it.
     Step(StepSelector),
-    /// What has failed or was undone, and everything that the workflow requested after it had seen that. Needs level
-    /// `RESTARTS_FROM_FAILURE`.
+    /// What has failed or was undone, and everything that the workflow requested after it had seen that.
     Failure,
     /// The same for the earlier generation, whose folded state was left behind. Needs level `RESTARTS_FROM_FOLD`.
     EarlierFailure,

@@ -38,7 +38,6 @@ pub enum ScheduleChange {
     },
     /// The runs that it has started continue.
     Delete(Name),
-    /// From level `SCHEDULE_UPDATES` on.
     Update(Box<ScheduleUpdate>),
 }
 
@@ -95,7 +94,7 @@ pub struct PassedTime {
     /// The time after it, and after those that are caught up. The leader has computed it.
     pub next: ScheduledTime,
     /// If several times are due, those within the catch-up window, the earliest first. Unless `time` is the first of
-    /// them, it was missed. At most `CAUGHT_UP_TIMES_MAX`, and empty below level `CATCH_UP_IN_ONE_COMMAND`.
+    /// them, it was missed. At most `CAUGHT_UP_TIMES_MAX`.
     pub caught_up: Vec<ScheduledTime>,
 }
 

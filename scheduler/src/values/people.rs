@@ -40,7 +40,7 @@ pub struct SignIn {
     /// A random value, which takes the place of the hash of a key in signed tokens.
     pub id: KeyHash,
     pub person: String,
-    /// Such as an e-mail address, if `person` is an ID. Nodes propose it from level `DISPLAY_NAMES` on.
+    /// Such as an e-mail address, if `person` is an ID.
     pub display_name: Option<String>,
     /// Those groups of the person that had a role at the beginning.
     pub groups: Vec<String>,

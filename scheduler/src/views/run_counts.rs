@@ -67,7 +67,7 @@ impl Counter {
         filter: Filter,
         counts: Counts,
     ) -> Result<Self, Fault> {
-        let mut classes = classes(rows, &filter)?;
+        let mut classes = classes(&filter);
         let has_retrying_index = classes.contains(&StatusClass::Retrying);
         let mut counter = Self {
             has_open_runs: has_retrying_index && is_about_versions(&filter),

@@ -4,7 +4,6 @@ use super::{Filter, PageStart, TimeRange};
 use crate::{
     commands::runs::collect_expired_runs::workflows_with_index,
     ids::{Name, RunId, Version},
-    levels,
     rows::{
         Fault, Key, KeyRange, NewestFirst, PrefixDepth, ReadRows, RetentionClass, StatusClass,
         TypedRows,
@@ -60,7 +59,7 @@ impl Index {
         max: usize,
     ) -> Result<Candidates, Fault> {
         let has_errors = match self {
-            Self::Class(StatusClass::Live) => !has_retrying_index(rows)?,
+            Self::Class(StatusClass::Live) => false,
             Self::Class(class) => may_have_errors(*class),
             Self::Time | Self::Parent(_) | Self::Attribute(..) | Self::Version(..) => true,
         };
@@ -121,11 +120,6 @@ impl Index {
     }
 }
 
-/// Whether all runs of `StatusClass::Live` that have an error are in `StatusClass::Retrying`.
-pub(crate) fn has_retrying_index<R: ReadRows + ?Sized>(rows: &R) -> Result<bool, Fault> {
-    Ok(rows.partition()?.unwrap_or_default().level >= levels::RETRYING_INDEX)
-}
-
 pub(super) fn is_open(class: StatusClass) -> bool {
     use StatusClass::{Live, Paused, Quarantined, Retrying, Undoing};
     matches!(class, Live | Paused | Quarantined | Undoing | Retrying)
@@ -136,10 +130,7 @@ fn may_have_errors(class: StatusClass) -> bool {
 }
 
 /// The classes that together have all runs that match. A run that is retrying or has losses may be in several.
-pub(super) fn classes<R: ReadRows + ?Sized>(
-    rows: &R,
-    filter: &Filter,
-) -> Result<Vec<StatusClass>, Fault> {
+pub(super) fn classes(filter: &Filter) -> Vec<StatusClass> {
     use StatusClass::{
         Cancelled, Completed, Failed, Live, Paused, Quarantined, Retrying, Terminated, TimedOut,
         Undoing,
@@ -165,7 +156,7 @@ pub(super) fn classes<R: ReadRows + ?Sized>(
             && (!filter.error.is_set() || may_have_errors(*class))
             && (!filter.error.is_retried || may_retry(*class))
     });
-    if classes.iter().copied().any(may_retry) && has_retrying_index(rows)? {
+    if classes.iter().copied().any(may_retry) {
         classes
             .retain(|class| !(filter.error.is_retried || filter.error.is_set() && *class == Live));
         classes.insert(0, Retrying);
@@ -174,7 +165,7 @@ pub(super) fn classes<R: ReadRows + ?Sized>(
         classes.retain(|_| !filter.error.is_loss);
         classes.extend(OF_LOSSES);
     }
-    Ok(classes)
+    classes
 }
 
 /// The runs that may have ended in this range, whenever they started. `None` if the range has no beginning, or more than

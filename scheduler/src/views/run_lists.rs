@@ -84,7 +84,7 @@ fn candidates<R: ReadRows + ?Sized>(
         || filter.ended.is_set()
         || filter.text.is_some();
     if is_narrowed_by_class {
-        let classes = classes(rows, filter)?.into_iter().map(Index::Class);
+        let classes = classes(filter).into_iter().map(Index::Class);
         return Ok(merge(classes.map(read).collect::<Result<_, _>>()?, max));
     }
     match (&filter.workflow, filter.version) {

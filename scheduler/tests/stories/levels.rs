@@ -1,4 +1,4 @@
-//! Groups and workers of different releases, which have to agree on a feature level and a protocol.
+//! The rules of earlier feature levels and protocols, by which old logs are replayed.
 
 use holdfast_scheduler::{
     bounds, levels,
@@ -40,7 +40,7 @@ fn a_run_whose_journal_needs_a_newer_protocol_is_granted_only_to_workers_that_su
         Reply::NothingToDo
     );
     let why = story.explain(&id);
-    assert!(why.contains("needs worker protocol 2"), "{why}");
+    assert!(why.starts_with("no worker serves order@v1"), "{why}");
     let newer = story.worker_with_protocol(NEWER, "new-again", &[("order", 1)]);
     assert_eq!(story.grant(Work::Run(id), newer), Reply::Done);
 }

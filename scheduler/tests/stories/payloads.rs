@@ -200,16 +200,6 @@ fn after_a_large_output_only_workers_that_can_receive_it_continue_the_run() {
 }
 
 #[test]
-fn a_driver_of_an_older_release_leaves_a_step_with_a_large_output_to_a_person() {
-    let (mut story, mut driver) = with_step(OperationKind::Step(step("ship")));
-    let done = large_result(&driver, 0);
-    let mut command = ClientCommand::Advance(driver.next_advance(vec![done], vec![]));
-    large_payload::mark_unsure_if_large(&mut command);
-    story.send(command);
-    assert_eq!(story.status(&driver.run), Status::Paused);
-}
-
-#[test]
 fn the_size_of_a_journal_includes_large_payloads_and_errors_until_the_run_folds() {
     let (mut story, mut driver) = with_step(OperationKind::Step(step("ship")));
     let id = driver.run.clone();

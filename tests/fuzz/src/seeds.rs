@@ -361,8 +361,8 @@ fn client_messages() -> Vec<Vec<u8>> {
     let hello = v1::Hello {
         queue: "shop".into(),
         process: "01890a5d-ac96-774b-bcce-b302099a8057".into(),
-        protocol_min: 1,
-        protocol_max: 1,
+        protocol_min: 9,
+        protocol_max: 9,
         steps: vec!["charge".into()],
         slots: 4,
         ..Default::default()

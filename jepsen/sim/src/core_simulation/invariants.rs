@@ -425,7 +425,7 @@ impl InvariantChecker {
         self.check_entities(entry)?;
         self.check_requests(entry)?;
         self.follow_undone_keys(entry);
-        let repeated = self.check_settled(entry)?;
+        self.check_settled(entry)?;
         self.check_streams(entry)?;
         self.check_deleted_ids(entry)?;
         self.check_turns(entry)?;
@@ -470,7 +470,7 @@ impl InvariantChecker {
                 self.check_final_state(id, write, entry)?;
             }
         }
-        self.check_outgoing(entry, repeated)?;
+        self.check_outgoing(entry)?;
         self.check_undos_of_entities(entry)?;
         self.check_ready_runs()?;
         self.check_capacities(entry)?;

@@ -108,6 +108,11 @@ fn rule_for(request: &Request, is_grpc: bool) -> Option<Rule> {
     (rule.needs != Needs::Nothing).then_some(rule)
 }
 
+/// Whether a request needs a key in a cluster that has keys.
+pub(super) fn is_protected(request: &Request, is_grpc: bool) -> bool {
+    rule_for(request, is_grpc).is_some()
+}
+
 /// The permission to send a request.
 pub(crate) struct Permission {
     pub(crate) caller: Caller,

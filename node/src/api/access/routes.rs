@@ -18,21 +18,17 @@ use utoipa::ToSchema;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
 use holdfast_proto::resources::access::Role;
-use holdfast_scheduler::{ids::Name, levels, time::Millis, values::api_keys::ApiKey};
+use holdfast_scheduler::{ids::Name, time::Millis, values::api_keys::ApiKey};
 
 use super::{person, role_to_wire, session};
-use crate::{
-    api::{
-        has_level,
-        http::{
-            Http,
-            extract::Body,
-            public_address::PublicAddress,
-            response::{JsonResponse, Problem},
-        },
-        sign_in::{self as provider, ProviderInfo, SignIn},
+use crate::api::{
+    http::{
+        Http,
+        extract::Body,
+        public_address::PublicAddress,
+        response::{JsonResponse, Problem},
     },
-    partitions::FIRST_PARTITION,
+    sign_in::{self as provider, ProviderInfo, SignIn},
 };
 
 pub fn routes() -> OpenApiRouter<Arc<Http>> {
@@ -44,7 +40,7 @@ pub fn routes() -> OpenApiRouter<Arc<Http>> {
 pub struct SessionState {
     /// Whether requests without a key are refused.
     required: bool,
-    /// Whether all nodes accept the header `holdfast-session`. They may not during an upgrade.
+    /// Always `true`: all nodes accept the header `holdfast-session`.
     own_header: bool,
     provider: Option<ProviderInfo>,
     session: Option<Session>,
@@ -127,11 +123,9 @@ impl Http {
     }
 
     fn session_state(&self, session: Option<Session>) -> SessionState {
-        let partition = self.api.partitions.get(FIRST_PARTITION);
         SessionState {
             required: self.api.access.needs_key(),
-            own_header: partition
-                .is_some_and(|partition| has_level(&partition, levels::SESSION_HEADER)),
+            own_header: true,
             provider: self.provider_info(),
             session,
             ended: None,

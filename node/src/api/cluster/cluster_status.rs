@@ -147,13 +147,17 @@ impl ClusterApi {
         failure.or_else(|| self.0.membership.problem())
     }
 
-    /// A new cluster begins at the first feature level, and its leaders raise it once they have heard from every member.
-    /// What clients do before that lacks the later features. The level stays low if a member has an older release.
+    /// The leaders of a new cluster raise it to the newest feature level once they have heard from every member. It stays
+    /// at the oldest served one if a member has the previous release, or holds the level.
     pub(super) async fn wait_for_newest_level(&self) {
         let is_settled = |status: v1::ClusterStatusReply| {
-            let groups = status.groups.iter();
-            let risen = groups.filter(|group| group.level == status.newest_level);
-            risen.count() == status.partitions as usize || !status.level_held_by.is_empty()
+            let level = if status.level_held_by.is_empty() {
+                levels::NEWEST
+            } else {
+                levels::OLDEST_SERVED
+            };
+            let risen = status.groups.iter().filter(|group| group.level >= level.0);
+            risen.count() == status.partitions as usize
         };
         let waiting = async {
             while !self.own_status().await.is_ok_and(is_settled) {
@@ -249,8 +253,7 @@ impl ClusterApi {
         for node in &mut reply.nodes {
             if let Some(status) = statuses.get(&node.node).and_then(Option::as_ref) {
                 node.version.clone_from(&status.version);
-                // The first release does not report a level.
-                node.newest_level = status.newest_level.max(levels::FIRST.0);
+                node.newest_level = status.newest_level;
                 node.disk_free_percent = Some(status.disk_free_percent);
                 node.disk_mark = status.disk_mark;
                 let own = status.nodes.iter().find(|own| own.node == node.node);
@@ -271,10 +274,7 @@ impl ClusterApi {
         }
         for group in &mut reply.groups {
             if let Some(by_leader) = find_by_leader(group, &reply.genesis, &statuses) {
-                // The first release does not report the level.
-                let level = group.level.max(by_leader.level);
                 *group = by_leader.clone();
-                group.level = level;
             }
         }
         summarize_quorums(&mut reply);
@@ -444,13 +444,10 @@ fn state_copy(id: NodeId, copies: &[StateCopy]) -> Option<v1::StateCopy> {
 }
 
 /// Summarizes over all partitions whether there is a quorum, and how many more nodes may fail.
-///
-/// Nodes of older releases do not report this. Their partitions count as healthy.
 fn summarize_quorums(reply: &mut v1::ClusterStatusReply) {
     let groups = || reply.groups.iter();
-    let has_quorum = groups().all(|group| group.has_quorum != Some(false));
-    let reported = groups().filter(|group| group.has_quorum.is_some());
-    let may_fail = reported.map(|group| group.may_fail).min();
+    let has_quorum = groups().all(v1::GroupStatus::has_quorum);
+    let may_fail = groups().map(|group| group.may_fail).min();
     reply.has_quorum = Some(has_quorum);
     reply.may_fail = may_fail.unwrap_or_default();
 }

@@ -97,7 +97,7 @@ impl ClusterApi {
         Ok(reply.unwrap_or_else(|| v1::DiagnoseReply {
             node,
             problem: format!(
-                "it did not answer within {} s, is still catching up with the cluster, or its release cannot answer this",
+                "it did not answer within {} s, or is still catching up with the cluster",
                 ANSWER_MAX.as_secs()
             ),
             ..v1::DiagnoseReply::default()

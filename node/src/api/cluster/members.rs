@@ -19,7 +19,7 @@ const LEADER_SILENT_MAX: Duration = Duration::from_secs(5);
 pub struct Member {
     /// Whether it is up and takes part in the partition.
     pub is_up: bool,
-    /// Why its replica has stopped although the node works, and what to do. Older releases do not report that.
+    /// Why its replica has stopped although the node works, and what to do.
     pub failure: Option<String>,
     /// When the member's process started if it is up, or when its last message arrived.
     /// 0 if unknown.

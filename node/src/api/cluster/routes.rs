@@ -148,8 +148,7 @@ impl Node {
             failure,
             slow_stage: node.slowness.map(|slowness| slowness.stage().name()),
             version: status.map(|status| status.version.clone()),
-            // The first release does not report its level.
-            feature_level: status.map(|status| status.newest_level.max(1)),
+            feature_level: status.map(|status| status.newest_level),
             disk_free_percent: status.map(|status| status.disk_free_percent),
             disk_mark: status.and_then(|status| DiskMark::new(status.disk_mark())),
             fsync_p99: format::optional_duration(fsync_p99_ms.into()),

@@ -15,7 +15,6 @@ use holdfast_raft::Freshness;
 use holdfast_scheduler::{
     entry::{ClientCommand, SetSetting},
     ids::{Name, RequestId},
-    levels,
     reply::Reply,
     rows::{Fault, ReadRows, TypedRows},
     trouble, views,
@@ -66,12 +65,6 @@ fn is_duration(name: &str) -> bool {
         && !trouble::is_setting(name)
 }
 
-/// The warning about a value that is read as seconds.
-pub(super) fn unit_warning(name: &str, value: &str) -> Option<String> {
-    let is_seconds = is_duration(name) && forms::is_number(value);
-    forms::unit_warning(value).filter(|_| is_seconds)
-}
-
 /// The usual form of a duration or a flag, so that a repeated request is recognized however it is written.
 fn normalized(name: &str, value: &str) -> Option<String> {
     match name {
@@ -82,7 +75,7 @@ fn normalized(name: &str, value: &str) -> Option<String> {
         LEVEL_HOLD => Some(cluster::is_level_held(value).to_string()),
         sites::PREFERRED => sites::parse(value).ok().map(Option::unwrap_or_default),
         logs_link::SETTING => Some(value.trim().to_owned()),
-        _ if is_duration(name) => forms::duration_or_seconds(value).ok().map(format_duration),
+        _ if is_duration(name) => forms::duration(value).ok().map(format_duration),
         _ => None,
     }
 }
@@ -233,9 +226,7 @@ impl ClusterApi {
         let is_from_node = call.hop != Hop::First
             && (backups::OF_NODES.contains(&message.name.as_str())
                 || sites::node_in(&message.name).is_some());
-        let mut warning = None;
         if !is_from_node {
-            warning = unit_warning(&message.name, &message.value);
             cluster::verify(&message.name, &message.value)
                 .map_err(|problem| status::with_code(codes::INVALID_INPUT, problem))?;
             if let Some(value) = normalized(&message.name, &message.value) {
@@ -267,9 +258,6 @@ impl ClusterApi {
                 .map_err(|error| status::partly_changed(reply.positions.len(), error))?;
             reply.positions.extend(part.positions);
             reply.done = part.done;
-        }
-        if let Some(warning) = warning {
-            reply.done = format!("{}; warning: {warning}", reply.done);
         }
         Ok(Response::new(reply))
     }
@@ -381,23 +369,6 @@ impl ClusterApi {
         mut setting: SetSetting,
         call: &Call<v1::SetSettingRequest>,
     ) -> Result<v1::SetSettingReply, Status> {
-        let (level, what) = match setting.name.as_str() {
-            LOG_FILTER => (
-                levels::CLUSTER_LOG_FILTER,
-                "a log filter for all nodes needs",
-            ),
-            // Older nodes would spread the leaders out of the site again.
-            sites::PREFERRED => (levels::PREFERRED_SITE, "a preferred site needs"),
-            "raft.profile" if at_start::is_same(setting.value.trim(), "region") => {
-                (levels::REGION_PROFILE, "the profile region needs")
-            }
-            trouble::LOSSES_SETTING => (levels::LOSSES, "notices about losses need"),
-            name if trouble::is_setting(name) => {
-                (levels::TROUBLE_WORKFLOWS, "a workflow for trouble needs")
-            }
-            _ => (levels::CLUSTER_SETTINGS, "cluster settings need"),
-        };
-        self.0.verify_level(partition, level, what).await?;
         let mut unknown_workflow = None;
         if trouble::is_setting(setting.name.as_str()) {
             unknown_workflow = self.verify_trouble(partition, setting.clone()).await?;
@@ -445,8 +416,8 @@ impl ClusterApi {
         checked.map_err(|rejected| status::rejected(&rejected))
     }
 
-    /// Refuses the retention of a workflow while some nodes would ignore it. Returns a warning if no worker has registered
-    /// the workflow: its first one may still come, but after a typo, runs would be deleted too early.
+    /// Returns a warning if no worker has registered the workflow whose retention is set: its first one may still come,
+    /// but after a typo, runs would be deleted too early.
     async fn verify_workflow(
         &self,
         partition: &Partition,
@@ -456,10 +427,6 @@ impl ClusterApi {
         let Some(own) = own.filter(|_| !setting.value.is_empty()) else {
             return Ok(None);
         };
-        let what = "the retention of a single workflow needs";
-        self.0
-            .verify_level(partition, levels::RETENTION_PER_WORKFLOW, what)
-            .await?;
         let workflow = Name::from_stored(own.workflow);
         let read = self.0.read(partition, Freshness::Linear, move |rows| {
             if rows.workflow(&workflow)?.is_some() {
@@ -511,8 +478,8 @@ impl ClusterApi {
 
     /// Holds the feature level on this node and on the others, or releases it. One node that holds it is enough.
     ///
-    /// The log does not contain this setting, because it matters while some nodes run an older release, which may not
-    /// know any settings of the cluster. Such a node refuses the call. `cluster status` shows where the level is held.
+    /// Each node stores this setting in its data folder, so that it holds before the node has a leader. `cluster status`
+    /// shows where the level is held.
     async fn hold_level(
         &self,
         call: Call<v1::SetSettingRequest>,

@@ -88,7 +88,7 @@ pub(crate) async fn follow(api: Arc<Api>, mut stop: watch::Receiver<bool>) {
     let storing = async {
         loop {
             sleep(CHECK_INTERVAL).await;
-            // This fails without a leader, and with one of an older release.
+            // This fails without a leader.
             if let Err(error) = Box::pin(store_own_site(&api)).await {
                 tracing::debug!(%error, "cannot store the site of this node yet");
             }

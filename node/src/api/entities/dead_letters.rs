@@ -6,7 +6,6 @@ use holdfast_proto::v1;
 use holdfast_scheduler::{
     bounds,
     entry::{ClientCommand, LetterAction},
-    levels,
     reply::Reply,
     views,
 };
@@ -104,9 +103,6 @@ impl EntitiesApi {
     ) -> Changed {
         let change = dead_letters::change(&call.message, action).map_err(status::bad_request)?;
         let partition = self.0.partition_of(&change.run)?;
-        self.0
-            .verify_level(&partition, levels::DEAD_LETTERS, "dead letters need")
-            .await?;
         self.0.verify_run(&partition, &change.run).await?;
         let convert = |reply, position| match reply {
             Reply::Processed { count, .. } => Ok(v1::ChangeDeadLettersReply {

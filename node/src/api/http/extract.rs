@@ -183,17 +183,23 @@ pub fn preferred_wait(headers: &HeaderMap) -> Option<Duration> {
         let (name, value) = preference.split_once('=')?;
         let is_wait = name.trim().eq_ignore_ascii_case("wait");
         let value = value.trim().trim_matches('"');
-        // RFC 7240 gives this wait in seconds without a unit, so it gets no warning.
-        let wait = forms::duration_or_seconds(value).ok().filter(|_| is_wait)?;
-        Some(wait.min(WAIT_MAX))
+        parse_wait(value).ok().filter(|_| is_wait)
     })
 }
 
-/// Parses a `wait`. Longer times are reduced to the limit.
+/// Parses a `wait`. A plain number is in seconds, as RFC 7240 defines it for `Prefer`. Longer times are reduced to the limit.
 pub fn parse_wait(text: &str) -> Result<Duration, Problem> {
-    let wait_ms = super::format::parse_duration(text);
-    let wait_ms = wait_ms.map_err(|problem| Problem::field("wait", problem))?;
-    Ok(Duration::from_millis(wait_ms).min(WAIT_MAX))
+    let wait = forms::duration(text)
+        .or_else(|problem| {
+            let is_number = text.trim().chars().all(|c| c.is_ascii_digit() || c == '.');
+            if is_number {
+                forms::duration(&format!("{text}s"))
+            } else {
+                Err(problem)
+            }
+        })
+        .map_err(|problem| Problem::field("wait", problem))?;
+    Ok(wait.min(WAIT_MAX))
 }
 
 impl Http {

@@ -17,10 +17,9 @@ pub use holdfast_proto::resources::format::{
 };
 use holdfast_raft::Clock;
 
-use super::warnings;
 use crate::time::clock::{SystemClock, millis};
 
-/// A duration, a time or a setting in a request. Users often leave out the quotes of `30`, `0` and `true`, so these are accepted.
+/// A duration, a time or a setting in a request. Users often leave out the quotes of `0` and `true`, so these are accepted.
 #[derive(Debug)]
 pub struct TextOrLiteral(pub String);
 
@@ -113,15 +112,12 @@ pub fn parse_start(text: &str) -> Result<u64, String> {
 
 /// Parses a duration to milliseconds. On the wire, 0 stands for no duration.
 pub fn parse_duration(text: &str) -> Result<u64, String> {
-    let duration = forms::duration_or_seconds(text)?;
-    warnings::add(forms::unit_warning(text));
-    Ok(millis(duration))
+    forms::duration(text).map(millis)
 }
 
 /// Parses a rate to its count and the milliseconds in which it applies.
 pub fn parse_rate(text: &str) -> Result<(u32, u64), String> {
     let (count, per) = forms::rate(text)?;
-    warnings::add(forms::unit_warning(text));
     Ok((count, millis(per)))
 }
 
@@ -186,11 +182,13 @@ mod tests {
     }
 
     #[test]
-    fn a_duration_without_quotes_is_the_same_duration() {
+    fn a_duration_needs_a_unit_unless_it_is_0() {
         let read =
             |json| serde_json::from_str::<TextOrLiteral>(json).map(|text| parse_duration(&text));
-        for json in ["30", "\"30\"", "30.0", "\"30s\""] {
-            assert_eq!(read(json).unwrap(), Ok(30_000), "{json}");
+        assert_eq!(read("\"30s\"").unwrap(), Ok(30_000));
+        for json in ["30", "\"30\""] {
+            let refused = read(json).unwrap().unwrap_err();
+            assert!(refused.contains("30s"), "{json}: {refused}");
         }
         assert_eq!(read("0").unwrap(), Ok(0), "no timeout");
         assert!(read("-5").unwrap().is_err() && read("true").unwrap().is_err());

@@ -15,7 +15,6 @@ pub(super) mod payload;
 pub(super) mod public_address;
 mod query;
 pub(super) mod response;
-pub(super) mod warnings;
 
 use std::{sync::Arc, time::Duration};
 
@@ -305,7 +304,7 @@ async fn handle(State(http): State<Arc<Http>>, mut request: Request, next: Next)
         // Before a page of another node sends a change, the browser asks whether it may. The headers
         // that `Sender` adds are the answer.
         Ok(()) if *request.method() == Method::OPTIONS => StatusCode::NO_CONTENT.into_response(),
-        Ok(()) => warnings::collect(call_with_limits(&http, request, next)).await,
+        Ok(()) => call_with_limits(&http, request, next).await,
         Err(problem) => problem.into_response(),
     };
     address.complete_location(response.headers_mut());

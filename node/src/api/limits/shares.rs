@@ -8,26 +8,15 @@ use tonic::Status;
 use holdfast_proto::v1;
 use holdfast_scheduler::{
     ids::LimitName,
-    levels,
     values::limit::{LimitShare, LimitSpec},
 };
 
 use crate::{
-    api::{Api, has_level, status},
+    api::{Api, status},
     partitions::Partition,
 };
 
 impl Api {
-    /// Refuses a limit for the whole cluster while some nodes would apply it to each partition.
-    pub(in crate::api) async fn verify_shares(&self, partition: &Partition) -> Result<(), Status> {
-        if self.partitions.all().len() == 1 {
-            return Ok(());
-        }
-        let what = "limits for the whole cluster need";
-        self.verify_level(partition, levels::CLUSTER_LIMITS, what)
-            .await
-    }
-
     /// The limit that a partition stores. `spec` is the decoded form of `declared`.
     pub(in crate::api) fn share_of(
         &self,
@@ -37,9 +26,7 @@ impl Api {
         declared: &v1::LimitSpec,
     ) -> Result<LimitSpec, Status> {
         let partitions = u32::try_from(self.partitions.all().len()).unwrap_or(u32::MAX);
-        // Below that level, `verify_shares` accepts only a single partition, whose share is the whole limit.
-        let can_store_share = partitions > 1 || has_level(partition, levels::CLUSTER_LIMITS);
-        if !declared.whole_cluster || !spec.is_restrictive() || !can_store_share {
+        if !declared.whole_cluster || !spec.is_restrictive() {
             return Ok(spec);
         }
         let has_burst = declared.burst > 0 && spec.rate.is_some();

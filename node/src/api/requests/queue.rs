@@ -57,7 +57,7 @@ impl RequestsApi {
 
     async fn pending(&self, run_id: &str) -> Result<v1::ListRequestsReply, Status> {
         let id = wire::run_id(run_id).map_err(status::bad_request)?;
-        let partition = self.partition_of(&id).await?;
+        let partition = self.0.partition_of(&id)?;
         let wanted = id.clone();
         let read = self.0.read(&partition, Freshness::Linear, move |rows| {
             let run = views::run(rows, &wanted)?;

@@ -6,7 +6,7 @@ use tonic::{Request, Response, Status};
 
 use holdfast_codec::wire::lists;
 use holdfast_proto::v1;
-use holdfast_scheduler::{entry::ClientCommand, error_report::ErrorReport, levels, reply::Reply};
+use holdfast_scheduler::{entry::ClientCommand, error_report::ErrorReport, reply::Reply};
 
 use super::{RunsApi, filters::filter};
 use crate::api::{Call, Hop, access::Caller, requested_freshness, status};
@@ -54,10 +54,6 @@ impl RunsApi {
         let mark = lists::mark_cause(call.message.clone()).map_err(status::bad_request)?;
         Caller::current().verify_workflow(mark.workflow.as_str())?;
         let partitions = self.0.partitions_for(call.hop)?;
-        for partition in &partitions {
-            let (level, what) = (levels::CAUSE_MARKS, "marks of causes need");
-            self.0.verify_level(partition, level, what).await?;
-        }
         let convert = |reply, position| match reply {
             Reply::Done => Ok(v1::MarkCauseReply {
                 positions: vec![position],

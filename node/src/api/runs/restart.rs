@@ -6,16 +6,11 @@ use holdfast_codec::wire;
 use holdfast_proto::v1;
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
-    commands::restarts::restart_run::plan::preview_restart,
-    entry::{ClientCommand, RestartPoint},
-    levels,
+    commands::restarts::restart_run::plan::preview_restart, entry::ClientCommand,
 };
 
 use super::{RunsApi, start::NewRun};
-use crate::{
-    api::{Call, requested_freshness, run_id, status},
-    partitions::Partition,
-};
+use crate::api::{Call, requested_freshness, run_id, status};
 
 impl RunsApi {
     pub(super) async fn restart(
@@ -26,10 +21,6 @@ impl RunsApi {
         let restart = wire::restart(call.message.clone()).map_err(status::bad_request)?;
         let id = restart.run.clone();
         let partition = self.0.partition_of(&id)?;
-        self.0
-            .verify_level(&partition, levels::RESTARTS, "restarts need")
-            .await?;
-        self.verify_restart_point(&partition, &restart.from).await?;
         // This also refuses a caller whose API key is not meant for the workflow.
         let read = self.read_run(&partition, &id, Freshness::Linear, |_, run| {
             Ok((run.workflow().clone(), run.summary().order.serial_key))
@@ -44,26 +35,6 @@ impl RunsApi {
         self.propose_run(&partition, run, command, &call).await
     }
 
-    /// An older release would begin at the beginning instead.
-    async fn verify_restart_point(
-        &self,
-        partition: &Partition,
-        from: &RestartPoint,
-    ) -> Result<(), Status> {
-        let (level, what) = match from {
-            RestartPoint::Beginning | RestartPoint::Step(_) => return Ok(()),
-            RestartPoint::Failure => (
-                levels::RESTARTS_FROM_FAILURE,
-                "restarts from a failure need",
-            ),
-            RestartPoint::EarlierFailure => (
-                levels::RESTARTS_FROM_FOLD,
-                "restarts of an earlier generation need",
-            ),
-        };
-        self.0.verify_level(partition, level, what).await
-    }
-
     pub(super) async fn preview_restart(
         &self,
         request: Request<v1::RestartRequest>,
@@ -73,7 +44,6 @@ impl RunsApi {
         let from = wire::restart_point(&request).map_err(status::bad_request)?;
         let id = run_id(&request.run_id)?;
         let partition = self.0.partition_of(&id)?;
-        self.verify_restart_point(&partition, &from).await?;
         let run = id.clone();
         let read = self.read_run(&partition, &id, freshness, move |rows, _| {
             preview_restart(rows, &run, &from)

@@ -26,7 +26,7 @@ impl Api {
         partition: &Partition,
         start: &Start,
     ) -> Result<(), Status> {
-        self.verify_order(partition, start).await?;
+        self.verify_order(start)?;
         if Caller::current().is_limited() {
             Box::pin(self.verify_registered(partition, &start.workflow)).await?;
         }

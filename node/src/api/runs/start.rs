@@ -45,7 +45,7 @@ impl RunsApi {
         request: Request<v1::StartRequest>,
     ) -> Result<Response<v1::StartReply>, Status> {
         if request.get_ref().overlap.is_some() {
-            let why = "send it with Runs.StartWithOverlap, because nodes of older releases would ignore it here";
+            let why = "send it with Runs.StartWithOverlap";
             return Err(status::invalid("overlap", why));
         }
         self.start_with_overlap(request).await
@@ -187,9 +187,8 @@ impl RunsApi {
             // A time may have passed already, which only the clock of the cluster decides.
             is_ready: start.at.is_none() && start.order.serial_key.is_none(),
         };
-        let mut command = ClientCommand::Start(start);
+        let command = ClientCommand::Start(start);
         async move {
-            self.0.verify_names(partition, &mut command).await?;
             let warnings = warnings_of(&command);
             let mut response = self.propose_run(partition, run, command, call).await?;
             response.get_mut().warnings = warnings;

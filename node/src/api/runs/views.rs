@@ -4,7 +4,7 @@ use tonic::{Request, Response, Status};
 
 use holdfast_codec::wire;
 use holdfast_proto::{codes, v1};
-use holdfast_scheduler::{levels, views};
+use holdfast_scheduler::views;
 
 use super::RunsApi;
 use crate::api::{access::Caller, requested_freshness, run_id, status, waiting::deadline};
@@ -28,13 +28,6 @@ impl RunsApi {
             return Err(status::with_code(codes::ROLE_INSUFFICIENT, message));
         }
         let (partition, deadline) = (self.0.partition_of(&id)?, deadline(request.wait_ms));
-        if !request.after.is_empty() {
-            // The next call of the client may reach an older node, which would not wait.
-            let what = "waiting for a view needs";
-            self.0
-                .verify_level(&partition, levels::WAITS_FOR_VIEWS, what)
-                .await?;
-        }
         let watch = partition.view_watchers.watch(&id);
         let mut next_change = watch.subscribe();
         let (run_id, view_name) = (id.clone(), name.clone());

@@ -15,7 +15,6 @@ use holdfast_scheduler::{
         Timing,
     },
     ids::{Digest, Name},
-    levels,
     rows::TypedRows,
     schedules,
     values::schedule::Schedule,
@@ -65,15 +64,6 @@ impl SchedulesApi {
         spec.is_partitioned = self.is_partitioned();
         let name = Name::from_stored(spec.start.run.as_str());
         let partition = self.partition_of(&name)?;
-        let (level, what) = if spec.is_partitioned {
-            (
-                levels::SCHEDULES_WITH_PARTITIONS,
-                "schedules in a cluster with several partitions need",
-            )
-        } else {
-            (levels::SCHEDULES, "schedules need")
-        };
-        self.0.verify_level(&partition, level, what).await?;
         let existing = self.read_schedule(&partition, name).await?;
         prepare_timing(&mut spec.timing, existing.as_deref())?;
         let is_replaced =
@@ -111,12 +101,6 @@ impl SchedulesApi {
         partition: &Partition,
         spec: ScheduleSpec,
     ) -> Result<Plan, Status> {
-        if spec.input_is_template || !spec.timing.first_time().is_empty() {
-            let what = "schedules with a template or a first time need";
-            self.0
-                .verify_level(partition, levels::SCHEDULE_TEMPLATES_AND_FIRST_TIMES, what)
-                .await?;
-        }
         let now = partition.approximate_now();
         let next = times(&spec.timing)?
             .after(now)
@@ -142,10 +126,6 @@ impl SchedulesApi {
         spec: ScheduleSpec,
         changes: Option<Digest>,
     ) -> Result<Plan, Status> {
-        let what = "updates of schedules need";
-        self.0
-            .verify_level(partition, levels::SCHEDULE_UPDATES, what)
-            .await?;
         let times = times_of_update(existing, &spec, partition.approximate_now());
         let (passed, next) = times.map_err(|error| invalid(&error))?;
         let schedule = Schedule::new(spec.clone(), next, existing.created);

@@ -67,8 +67,7 @@ impl StepsApi {
             sleep(wait.min(beat)).await; // The worker may call again at once.
             return Ok(drained(drain));
         }
-        let (partition, protocol) = (Arc::clone(partition), Some(steps::PROTOCOL));
-        let messages = outbound(partition, protocol, None, Arc::default(), queue);
+        let messages = outbound(Arc::clone(partition), None, Arc::default(), queue);
         call.wait(messages, wait, beat).await
     }
 }

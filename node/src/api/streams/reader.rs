@@ -13,7 +13,6 @@ use holdfast_proto::{codes, v1};
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
     ids::{BatchPlace, LogIndex, StreamPosition},
-    levels,
     rows::{Fault, TypedRows},
     views::{self, AnyRun, Gone, StreamPage},
 };
@@ -73,13 +72,6 @@ struct WatchedPage {
     next_change: NextChange,
 }
 
-/// The partition of a stream, once it has streams.
-pub(super) async fn partition_of(api: &Api, stream: &StreamName) -> Result<Arc<Partition>, Status> {
-    let (partition, level) = (api.partition_of(&stream.run)?, levels::REQUESTS_AND_STREAMS);
-    api.verify_level(&partition, level, "streams need").await?;
-    Ok(partition)
-}
-
 impl Reader {
     pub(super) async fn open(
         api: &Arc<Api>,
@@ -87,7 +79,7 @@ impl Reader {
         offset: Offset,
     ) -> Result<Self, Status> {
         let place = api.places.readers.take()?;
-        let partition = partition_of(api, &stream).await?;
+        let partition = api.partition_of(&stream.run)?;
         let reader = Self {
             runs: RunsApi(Arc::clone(api)),
             watch: partition.stream_watchers.watch(&stream.run),

@@ -7,11 +7,10 @@ use holdfast_proto::v1::{self, to_worker::Message as ToWorker};
 use holdfast_raft::{Position, ProposeError};
 use holdfast_scheduler::{
     entry::ClientCommand,
-    ids::Protocol,
     reply::{Rejected, Reply},
 };
 
-use super::{StreamReader, protocol::SAVES_VALUES};
+use super::StreamReader;
 use crate::{api::position, workers::streams::Outgoing};
 
 impl StreamReader {
@@ -23,9 +22,7 @@ impl StreamReader {
             number: message.number,
             ..v1::Saved::default()
         };
-        let save = self.verify_protocol("save", SAVES_VALUES);
-        let save = save.and_then(|()| wire::save(message));
-        let command = save.map(ClientCommand::SaveValue);
+        let command = wire::save(message).map(ClientCommand::SaveValue);
         self.store(command, unanswered, ToWorker::Saved).await;
     }
 
@@ -38,8 +35,7 @@ impl StreamReader {
             ..v1::Saved::default()
         };
         let (partition, bytes) = (Arc::clone(&self.partition), message.pieces.len());
-        let emit = self.verify_protocol("emit", Protocol::REQUESTS_AND_STREAMS);
-        let emit = emit.and_then(|()| wire::streams::emit(message));
+        let emit = wire::streams::emit(message);
         let to_message = move |answer: v1::Saved| {
             if answer.outcome() == v1::SaveOutcome::Saved {
                 partition.run_metrics.count_batch(bytes);
@@ -82,16 +78,6 @@ impl StreamReader {
             }
         })
         .await;
-    }
-
-    fn verify_protocol(&self, field: &'static str, needed: Protocol) -> Result<(), BadRequest> {
-        if self.protocol >= Some(needed) {
-            return Ok(());
-        }
-        let why = format!(
-            "needs worker protocol {needed}, which the cluster uses once all nodes run a release that supports it"
-        );
-        Err(BadRequest::Invalid { field, why })
     }
 }
 

@@ -12,14 +12,14 @@ use holdfast_proto::{
 };
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
-    ids::{Protocol, Version},
+    ids::Version,
     values::run::{Session, VersionRow},
     views,
 };
 
 use super::Target;
 use crate::{
-    api::{Api, status, work::REPLAYS},
+    api::{Api, status},
     partitions::Partition,
     workers::streams::{Outgoing, Stream},
 };
@@ -52,25 +52,13 @@ impl Candidate {
             let stream = partition.streams.of(session.id)?;
             Some((session, stream))
         });
-        let newest =
-            connected.max_by_key(|(session, _)| (session.protocol >= REPLAYS, session.since));
+        let newest = connected.max_by_key(|(session, _)| session.since);
         let Some((session, stream)) = newest else {
             let message = format!(
                 "no connected worker has registered {target}; start a worker with the code of this version, and repeat the command"
             );
             return Err(status::with_code(codes::NOT_FOUND, message));
         };
-        if session.protocol < REPLAYS && stream.worker().speaks_newer {
-            let message = "the worker connects again, because the cluster was upgraded; retry";
-            return Err(status::retry_soon(message));
-        }
-        if session.protocol < REPLAYS {
-            let message = format!(
-                "the worker {} with {target} cannot replay journals; build it with the SDK of this release",
-                session.worker
-            );
-            return Err(status::precondition(codes::PROTOCOL_UNSUPPORTED, message));
-        }
         Ok(Self {
             partition: Arc::clone(partition),
             session,
@@ -103,10 +91,6 @@ impl Candidate {
                 stream,
             })
         }))
-    }
-
-    pub(super) fn checks_values(&self) -> bool {
-        self.session.protocol >= Protocol::STARTS_WITH_COMMIT
     }
 
     pub(super) fn name(&self) -> String {

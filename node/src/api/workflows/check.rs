@@ -15,7 +15,7 @@ use tonic::{Request, Response, Status};
 
 use holdfast_proto::v1;
 use holdfast_raft::Freshness;
-use holdfast_scheduler::{ids::RunId, levels, rows::Key};
+use holdfast_scheduler::{ids::RunId, rows::Key};
 
 use super::{Target, WorkflowsApi, batch::Batch, candidate::Candidate};
 use crate::{
@@ -57,10 +57,6 @@ impl WorkflowsApi {
             let forwarded = self.0.forwarder.call_long(&leader, partition.number, call);
             return forwarded.await;
         }
-        let what = "checks of versions need";
-        self.0
-            .verify_level(&partition, levels::DEPLOY_CHECKS, what)
-            .await?;
         let page = Page {
             api: Arc::clone(&self.0),
             candidate: Candidate::find(&self.0, &partition, &target).await?,

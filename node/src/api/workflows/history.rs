@@ -5,7 +5,6 @@ use tonic::{Request, Response, Status};
 use holdfast_codec::wire::{self, durations};
 use holdfast_proto::v1;
 use holdfast_scheduler::{
-    levels,
     rows::TypedRows,
     views::{self, History},
 };
@@ -37,7 +36,7 @@ impl WorkflowsApi {
         let rollouts = rollouts.map_err(|unknown| status::rejected(&unknown))?;
 
         let now = first.approximate_now();
-        let (mut history, mut positions, mut recording) = (History::default(), Vec::new(), true);
+        let (mut history, mut positions) = (History::default(), Vec::new());
         for partition in &partitions {
             let name = workflow.clone();
             let read = self.0.scan(partition, freshness, move |rows| {
@@ -46,13 +45,12 @@ impl WorkflowsApi {
             let (part, position) = read.await?;
             history.merge(&part);
             positions.push(position);
-            recording &= self.0.level(partition).await? >= levels::DURATIONS;
         }
         let from = span.beginning(now);
         let builds = durations::builds(&first.indexes.read().registry, &workflow, &history, from);
         Ok(Response::new(v1::WorkflowHistory {
             positions,
-            recording,
+            recording: true,
             builds,
             rollouts: durations::rollouts(&rollouts, from),
             ..durations::history(&history, span, now)

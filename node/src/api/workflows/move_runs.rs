@@ -12,7 +12,6 @@ use holdfast_scheduler::{
     commands::calls::idempotency::CallIdentity,
     entry::{ClientCommand, MoveOption, MoveRun},
     ids::{Generation, RequestId, RunId, Seq},
-    levels,
     reply::{Rejected, Reply},
     rows::{Fault, ReadRows},
     values::run::Run,
@@ -110,13 +109,6 @@ impl WorkflowsApi {
         ids: Vec<RunId>,
         reply: &mut v1::MoveRunsReply,
     ) -> Result<(), Status> {
-        if target.option.is_some() {
-            // An older leader would ignore the option.
-            let what = "moves at a fold or with accepted changes need";
-            self.0
-                .verify_level(partition, levels::MOVE_OPTIONS, what)
-                .await?;
-        }
         let leader = self
             .0
             .forward_address(partition, call.hop, Freshness::Linear)?;
@@ -142,8 +134,6 @@ impl WorkflowsApi {
         reply: &mut v1::MoveRunsReply,
     ) -> Result<(), Status> {
         self.0.disk.verify_proposals()?;
-        let what = "moves of runs need";
-        self.0.verify_level(partition, levels::MOVES, what).await?;
         if let Some(request) = request.clone() {
             let target = target.clone();
             let read = self.0.read(partition, Freshness::Linear, move |rows| {

@@ -10,7 +10,6 @@ use holdfast_raft::Freshness;
 use holdfast_scheduler::{
     entry::{ClientCommand, RetireVersion},
     ids::RunId,
-    levels,
     reply::{Rejected, Reply},
     rows::{Fault, ReadRows, TypedRows},
     views,
@@ -66,10 +65,6 @@ impl WorkflowsApi {
         let command = ClientCommand::RetireVersion(retire.clone());
         let (mut registered, mut open, mut named) = (Vec::new(), 0, Vec::new());
         for partition in &partitions {
-            let what = "retiring a version needs";
-            self.0
-                .verify_level(partition, levels::RETIRED_VERSIONS, what)
-                .await?;
             if self.0.first_call(partition, &command).await?.is_some() {
                 registered.push(partition.number); // it was retired there, and may be in use again
                 continue;

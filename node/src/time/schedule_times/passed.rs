@@ -5,8 +5,6 @@ use std::iter::successors;
 use holdfast_scheduler::{
     bounds::CAUGHT_UP_TIMES_MAX,
     entry::{PassedTime, ScheduleSpec, ScheduledTime},
-    ids::FeatureLevel,
-    levels,
     time::Timestamp,
     values::schedule::{Schedule, ScheduleState},
 };
@@ -14,18 +12,14 @@ use holdfast_scheduler::{
 use super::{BadTiming, ScheduleTimes};
 
 /// The times whose runs have to start by now, and the time after them.
-pub fn due_times(
-    schedule: &Schedule,
-    now: Timestamp,
-    level: FeatureLevel,
-) -> Result<Option<PassedTime>, BadTiming> {
+pub fn due_times(schedule: &Schedule, now: Timestamp) -> Result<Option<PassedTime>, BadTiming> {
     let Some(time) = schedule.next_if_due(now) else {
         return Ok(None);
     };
     let times = ScheduleTimes::new(&schedule.spec.timing)?;
     // A long jitter lets a later time be due before an earlier one, and that is no outage.
     let is_behind = times.after(time.at)?.at.after(schedule.spec.jitter) <= now;
-    if is_behind && level >= levels::CATCH_UP_IN_ONE_COMMAND {
+    if is_behind {
         let mut caught_up = within_window(schedule, &times, time, now)?;
         let last_due = caught_up
             .iter()

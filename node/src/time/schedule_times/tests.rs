@@ -4,7 +4,6 @@ use holdfast_codec::wire;
 use holdfast_proto::v1;
 use holdfast_scheduler::{
     entry::PassedTime,
-    levels,
     time::Millis,
     values::schedule::{NewestRun, Schedule, TimeOutcome},
 };
@@ -389,24 +388,15 @@ fn minutes(passed: &PassedTime) -> (Vec<u64>, u64) {
 
 #[test]
 fn after_an_outage_the_newest_thousand_times_within_the_window_are_caught_up() {
-    let due = |catch_up, now, level| {
+    let due = |catch_up, now| {
         let now = minute(now).after(Millis(500));
-        minutes(
-            &due_times(&every_minute(catch_up, 0), now, level)
-                .unwrap()
-                .unwrap(),
-        )
+        minutes(&due_times(&every_minute(catch_up, 0), now).unwrap().unwrap())
     };
-    assert_eq!(due(10, 0, levels::RELEASE_0_2_0), (vec![], 1), "on time");
-    assert_eq!(due(10, 3, levels::RELEASE_0_2_0), (vec![0, 1, 2, 3], 4));
-    assert_eq!(due(2, 30, levels::RELEASE_0_2_0), (vec![29, 30], 31));
+    assert_eq!(due(10, 0), (vec![], 1), "on time");
+    assert_eq!(due(10, 3), (vec![0, 1, 2, 3], 4));
+    assert_eq!(due(2, 30), (vec![29, 30], 31));
     let newest = (4_001..=5_000).collect();
-    assert_eq!(due(9_000, 5_000, levels::RELEASE_0_2_0), (newest, 5_001));
-    assert_eq!(
-        due(10, 3, levels::RELEASE_0_1_1),
-        (vec![], 1),
-        "older members know only one time"
-    );
+    assert_eq!(due(9_000, 5_000), (newest, 5_001));
 }
 
 #[test]
@@ -417,9 +407,7 @@ fn times_that_pass_during_the_jitter_of_an_earlier_one_are_no_outage() {
         offset_min: 0,
     });
     assert!(now > minute(2));
-    let passed = due_times(&schedule, now, levels::RELEASE_0_2_0)
-        .unwrap()
-        .unwrap();
+    let passed = due_times(&schedule, now).unwrap().unwrap();
     assert_eq!(minutes(&passed), (vec![], 1));
 }
 
@@ -465,7 +453,7 @@ fn a_schedule_is_overdue_since_the_first_time_that_its_open_run_holds_back() {
         "it has left out no time"
     );
     for now in 0..=30 {
-        let passed = due_times(&schedule, minute(now), levels::RELEASE_0_2_0);
+        let passed = due_times(&schedule, minute(now));
         schedule.pass(&passed.unwrap().unwrap(), true, minute(now));
     }
     assert_eq!(

@@ -13,7 +13,6 @@ use crate::{
         Cluster, Worker, advance, approve, attempt_outcome, charge, get, hello, intent, paid,
         start, wait_for_approval,
     },
-    worker_with_protocol_3,
 };
 
 #[tokio::test(flavor = "multi_thread")]
@@ -84,7 +83,7 @@ async fn a_viewer_sees_only_what_its_key_permits_and_answers_with_a_token() {
 
 /// Starts a run whose worker quotes a payload twice: in the error of a step, and as the reason why it ignores a signal.
 async fn run_with_quoted_payload(cluster: &Cluster) {
-    let mut worker = worker_with_protocol_3(cluster, hello(1)).await;
+    let mut worker = cluster.worker(1).await;
     cluster.start("order-1").await;
     let drive = worker.drive().await;
     let intents = vec![wait_for_approval(0), charge(1)];

@@ -21,8 +21,7 @@ use crate::{
         Cluster, Worker, advance, cart::request, charge, function::emit, hello, intent, start,
         wait_for_approval,
     },
-    overlaps::{PROTOCOL, RULES, event},
-    worker_with_protocol, worker_with_protocol_3,
+    overlaps::{RULES, event},
 };
 
 const MARKER: &str = "zebra";
@@ -51,7 +50,6 @@ fn zebra_hello() -> v1::Hello {
     };
     let mut hello = v1::Hello {
         name: "zebra-worker".into(),
-        protocol_max: 6,
         queue: "zebra-queue".into(),
         steps: vec!["zebra-step".into()],
         limits: vec![one_at_a_time("zebra-limit"), one_at_a_time("bank")],
@@ -163,7 +161,7 @@ async fn begin_zebra_run(cluster: &Cluster, worker: &mut Worker, run: v1::StartR
 /// `order-3` is a child of their run `trip-4`. A child may know the ID of its parent.
 async fn two_teams(cluster: &Cluster) -> (Worker, Worker) {
     let mut theirs = cluster.worker_with(zebra_hello()).await;
-    let mut ours = worker_with_protocol_3(cluster, hello(1)).await;
+    let mut ours = cluster.worker(1).await;
     let with_serial_key = |run| v1::StartRequest {
         serial_key: Some("customer-7".into()),
         ..run
@@ -441,7 +439,7 @@ async fn no_route_and_no_event_has_anything_of_a_run_after_it_was_deleted() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rule_for_overlaps_neither_changes_nor_names_the_run_of_another_team() {
     let (cluster, admin, _) = cluster_with_keys().await;
-    let _theirs = worker_with_protocol(&cluster, zebra_hello(), PROTOCOL).await;
+    let _theirs = cluster.worker_with(zebra_hello()).await;
     let _ours = cluster.worker(1).await;
     let ours = key(2);
     let new = v1::CreateKeyRequest {
@@ -498,7 +496,7 @@ async fn a_rule_for_overlaps_neither_changes_nor_names_the_run_of_another_team()
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_hides_the_settings_that_name_the_workflow_of_another_team() {
     let (cluster, admin, _) = cluster_with_keys().await;
-    let _theirs = worker_with_protocol(&cluster, zebra_hello(), PROTOCOL).await;
+    let _theirs = cluster.worker_with(zebra_hello()).await;
     let ours = key(2);
     let new = v1::CreateKeyRequest {
         workflows: vec!["order".into()],

@@ -2,16 +2,12 @@
 
 use holdfast_proto::v1::{self, intent::Kind, reply_intent};
 
-use super::{Worker, advance, hello, intent};
+use super::{PROTOCOL, Worker, advance, hello, intent};
 
-/// The protocol with requests and streams.
-const PROTOCOL: u32 = 6;
-
-/// The greeting of a worker with the newest protocol, which drives this workflow.
+/// The greeting of a worker that drives this workflow.
 pub fn hello_for(workflow: &str) -> v1::Hello {
     let mut hello = v1::Hello {
         name: format!("{workflow}-worker"),
-        protocol_max: PROTOCOL,
         ..hello(1)
     };
     hello.workflows[0].name = workflow.into();

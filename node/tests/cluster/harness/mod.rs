@@ -2,6 +2,7 @@
 
 pub mod cart;
 pub mod function;
+pub mod old_release;
 mod worker;
 
 use std::{
@@ -25,7 +26,7 @@ use tokio::runtime::{Builder, Runtime};
 use tonic::transport::{Channel, Endpoint};
 
 pub use worker::{
-    Worker, advance, attempt_outcome, charge, complete, done, hello, intent, paid,
+    PROTOCOL, Worker, advance, attempt_outcome, charge, complete, done, hello, intent, paid,
     wait_for_approval,
 };
 
@@ -41,6 +42,14 @@ pub struct TestNode {
 }
 
 impl TestNode {
+    fn stopped(overrides: Overrides) -> Self {
+        Self {
+            runtime: None,
+            node: None,
+            overrides,
+        }
+    }
+
     async fn start(overrides: Overrides) -> Self {
         let runtime = Builder::new_multi_thread()
             .worker_threads(THREADS)
@@ -136,6 +145,22 @@ impl Cluster {
 
     pub async fn one_node_with(set: impl Fn(Overrides) -> Overrides) -> Self {
         Self::form(1, 1, set).await
+    }
+
+    /// Three nodes with empty folders, none of which has started yet.
+    pub fn not_started() -> Self {
+        let folders: Vec<TempDir> = (0..3).map(|_| tempfile::tempdir().unwrap()).collect();
+        let nodes = (1..)
+            .zip(&folders)
+            .map(|(id, folder)| TestNode::stopped(settings_of(id, folder.path())));
+        Self {
+            nodes: nodes.collect(),
+            folders,
+        }
+    }
+
+    pub fn settings(&self, node: usize) -> Settings {
+        Settings::load(&self.nodes[node].overrides).unwrap()
     }
 
     async fn form(nodes: usize, partitions: u32, set: impl Fn(Overrides) -> Overrides) -> Self {

@@ -14,6 +14,9 @@ use tonic::{Request, Streaming, transport::Channel};
 
 use super::PATIENCE;
 
+/// The protocol of work streams.
+pub const PROTOCOL: u32 = 9;
+
 /// The greeting of a new worker process, which drives the workflow `order` and executes the step `charge`.
 pub fn hello(partition: u32) -> v1::Hello {
     v1::Hello {
@@ -23,8 +26,8 @@ pub fn hello(partition: u32) -> v1::Hello {
         process: format!("process-{partition}-{:?}", SystemTime::now())
             .replace(|c: char| !c.is_ascii_alphanumeric(), "-"),
         sdk: "test/1".into(),
-        protocol_min: 1,
-        protocol_max: 1,
+        protocol_min: PROTOCOL,
+        protocol_max: PROTOCOL,
         workflows: vec![v1::WorkflowRegistration {
             name: "order".into(),
             version: 1,

@@ -25,7 +25,7 @@ pub struct PartitionRow {
     pub boot: Option<Name>,
     /// Raised when log entries were lost, so that new fences are larger than lost ones: see `recovery`.
     pub incarnation: u8,
-    /// What restores and recoveries have lost, the oldest first. Empty below level `LOST_ENTRIES_RECORDED`.
+    /// What restores and recoveries have lost, the oldest first.
     pub lost: Vec<LostEntries>,
 }
 

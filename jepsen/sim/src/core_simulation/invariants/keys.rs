@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use holdfast_scheduler::{
     entry::{AttemptOutcome, ClientCommand, Operation, StepSelector, StepSpec},
     ids::{Name, OperationNo, RequestId, RunId},
-    levels,
     reply::{Reply, Reported},
     rows::Key,
     values::{named_key::NamedKey, run::KeySource},
@@ -72,7 +71,6 @@ impl InvariantChecker {
             if let Some(run) = run_in(write.before.as_ref())
                 && run.entity.is_some()
                 && entry.is_terminated(&run.id)
-                && self.level() >= levels::SECOND_TRIES
             {
                 for undo in run.undos.iter().filter(|undo| undo.attempts.is_some()) {
                     self.allow_new_key(&run.id, undo.key);
@@ -166,10 +164,9 @@ impl InvariantChecker {
             .entities
             .get(id)
             .and_then(|entity| entity.in_progress.clone());
-        let is_handled_again = self.level() >= levels::SECOND_TRIES
-            && request
-                .as_ref()
-                .is_some_and(|request| self.tries.is_handled_again(id, request));
+        let is_handled_again = request
+            .as_ref()
+            .is_some_and(|request| self.tries.is_handled_again(id, request));
         if step.inherited_key.is_some() || (is_handled_again && step.key_name.is_none()) {
             let source = source.or(step.inherited_key.as_deref());
             return source.map_or(Ok(()), |source| {
@@ -207,22 +204,6 @@ impl InvariantChecker {
             "operation {number} of run {id} got a key that was undone or withdrawn"
         );
         self.set_key(id, number, source);
-        Ok(())
-    }
-
-    /// The request of this operation is sent again with another key.
-    pub(super) fn check_replaced_key(
-        &mut self,
-        id: &RunId,
-        number: OperationNo,
-        source: &KeySource,
-    ) -> Result<(), Violation> {
-        if let Some(step) = self.runs[id].operations[&number].step().cloned()
-            && let Some(call) = Call::named(&step)
-        {
-            self.check_key(id, &step, call, source)?;
-            self.set_key(id, number, source);
-        }
         Ok(())
     }
 

@@ -71,21 +71,12 @@ impl Observation<'_> {
 
 impl InvariantChecker {
     /// Compares the new rows with the operations of the entry, and checks the keys of these operations.
-    ///
-    /// `repeated` is a request that has to be sent again.
-    pub(super) fn check_outgoing(
-        &mut self,
-        entry: &Observation<'_>,
-        repeated: Option<Sent>,
-    ) -> Result<(), Violation> {
+    pub(super) fn check_outgoing(&mut self, entry: &Observation<'_>) -> Result<(), Violation> {
         let (undos, rows): (Vec<_>, Vec<_>) = self
             .new_rows(entry)?
             .into_iter()
             .partition(|(_, request)| request.undo_attempt.is_some());
         let mut rows = rows.into_iter().peekable();
-        if let Some(sent) = repeated {
-            self.check_sent_again(sent, rows.next())?;
-        }
         for letter in entry.letters_sent_again() {
             self.check_letter_sent_again(letter, rows.next())?;
         }
@@ -248,24 +239,6 @@ impl InvariantChecker {
             request,
             operation: None,
         }))
-    }
-
-    /// Before level `SECOND_TRIES`, a restart sends a request that the termination has withdrawn under a new ID.
-    fn check_sent_again(
-        &mut self,
-        mut sent: Sent,
-        row: Option<NewRow<'_>>,
-    ) -> Result<(), Violation> {
-        let row =
-            row.filter(|(_, request)| outcomes::id_of(request) != outcomes::id_of(&sent.request));
-        let (Some((key, request)), Some((_, number))) = (row, sent.operation) else {
-            let description = format!("{sent:?} has neither an outcome nor a new ID");
-            return Err(Violation::new("outgoing", description));
-        };
-        self.check_replaced_key(&request.sender, number, &request.source)?;
-        sent.request.source = request.source.clone();
-        self.outgoing.in_flight.insert(key, sent);
-        Ok(())
     }
 
     /// An undo goes to the same run with the same input, and only for a request that has a reply and is not undone.

@@ -13,8 +13,7 @@ use holdfast_scheduler::{
     entry::{
         ClientCommand, EntityRepair, IfEnded, OperationKind, RunAction, SendRequest, StateChange,
     },
-    ids::{FeatureLevel, RequestId, RunId},
-    levels,
+    ids::{RequestId, RunId},
     reply::{JournalRow, Outcome, Reply, Status},
     rows::{Key, Row},
     time::{Millis, Timestamp},
@@ -41,7 +40,6 @@ pub(super) struct ObservedRequests {
     inboxes: BTreeMap<RunId, Inbox>,
     /// How far the group clock has jumped. Nothing becomes older by that.
     jumped: Millis,
-    level: FeatureLevel,
 }
 
 impl InvariantChecker {
@@ -49,8 +47,7 @@ impl InvariantChecker {
     pub(super) fn check_requests(&mut self, entry: &Observation<'_>) -> Result<(), Violation> {
         for (id, inbox) in &mut self.requests.inboxes {
             inbox.begin_entry(self.open_runs.get(id));
-            inbox.keeps_letters = keeps_letters(id, self.requests.level);
-            inbox.level = self.requests.level;
+            inbox.keeps_letters = keeps_letters(id);
         }
         for (command, reply) in entry.client_commands() {
             match (command, reply) {
@@ -92,15 +89,10 @@ impl InvariantChecker {
         for write in entry.writes {
             if let Some(Row::Partition(group)) = &write.after {
                 self.requests.jumped = group.jumped;
-                self.requests.level = group.level;
             }
         }
         let mut inboxes = self.requests.inboxes.iter();
         inboxes.try_for_each(|(id, inbox)| check_states(id, inbox, entry))
-    }
-
-    pub(super) fn level(&self) -> FeatureLevel {
-        self.requests.level
     }
 
     pub(super) fn inbox(&mut self, id: &RunId) -> &mut Inbox {
@@ -108,8 +100,7 @@ impl InvariantChecker {
         inbox.or_insert_with(|| {
             let mut inbox = Inbox::default();
             inbox.begin_entry(self.open_runs.get(id));
-            inbox.keeps_letters = keeps_letters(id, self.requests.level);
-            inbox.level = self.requests.level;
+            inbox.keeps_letters = keeps_letters(id);
             inbox
         })
     }
@@ -120,12 +111,11 @@ impl InvariantChecker {
         let is_open =
             self.open_runs.contains_key(run) || self.inbox(run).open_requests().next().is_some();
         let ended = self.runs.get(run).and_then(|run| run.ended);
-        let level = self.requests.level;
         let inbox = self.inbox(run);
         let is_repeat = inbox.is_repeat(send);
         let is_acceptable = send.input.len() <= bounds::INLINE_PAYLOAD_BYTES_MAX
             && !inbox.has_other_request_with_id_of(send)
-            && (is_repeat || inbox.has_room_for(send, level));
+            && (is_repeat || inbox.has_room_for(send));
         if let Reply::Rejected(rejected) = reply {
             // There are many reasons to refuse a start.
             let has_no_excuse = is_acceptable && send.start.is_none() && (is_open || is_repeat);
@@ -241,8 +231,8 @@ impl InvariantChecker {
     }
 }
 
-fn keeps_letters(id: &RunId, level: FeatureLevel) -> bool {
-    accounts::IDS.contains(&id.as_str()) && level >= levels::DEAD_LETTERS
+fn keeps_letters(id: &RunId) -> bool {
+    accounts::IDS.contains(&id.as_str())
 }
 
 fn follow_row(inbox: &mut Inbox, row: &JournalRow, entry: &Observation<'_>) {

@@ -9,15 +9,11 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use holdfast_proto::{resources::cluster::ClusterSetting, v1};
 
-use crate::api::{
-    cluster::settings::unit_warning,
-    http::{
-        Http,
-        extract::{Body, Id, IdempotencyKey},
-        format::TextOrLiteral,
-        response::{ApiResult, JsonResponse, Problem},
-        warnings,
-    },
+use crate::api::http::{
+    Http,
+    extract::{Body, Id, IdempotencyKey},
+    format::TextOrLiteral,
+    response::{ApiResult, JsonResponse, Problem},
 };
 
 pub fn routes() -> OpenApiRouter<Arc<Http>> {
@@ -70,15 +66,12 @@ async fn put(
         let problem = "a value is required; to remove the setting, use DELETE";
         return Err(Problem::field("value", problem));
     }
-    let warning = unit_warning(&name, &request.value);
     let message = v1::SetSettingRequest {
         name,
         value: request.value.0,
         request_id: key.value,
     };
-    let settings = set(http, tonic::Request::new(message)).await?;
-    warnings::add(warning);
-    Ok(settings)
+    set(http, tonic::Request::new(message)).await
 }
 
 /// Remove a setting from the cluster. The longest value in the nodes' own settings then applies.

@@ -9,9 +9,7 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use holdfast_proto::resources::format::number;
 use holdfast_raft::Freshness;
-use holdfast_scheduler::{
-    ids::Name, levels, time::Timestamp, values::ended_runs::EndedRuns, views,
-};
+use holdfast_scheduler::{ids::Name, time::Timestamp, values::ended_runs::EndedRuns, views};
 
 use crate::api::{
     Hop,
@@ -83,7 +81,7 @@ pub struct RunHistory {
     until: String,
     /// The length of an interval.
     interval_seconds: u32,
-    /// Whether the cluster counts runs. It begins to do so when all nodes have release 0.3.0 or a later one.
+    /// Always `true`: the cluster counts runs.
     counting: bool,
     /// Sorted by time and workflow. Intervals in which no run of a workflow has ended are left out.
     counts: Vec<EndedCount>,
@@ -142,12 +140,11 @@ async fn run_history(
     let from_ms = until_ms.saturating_sub(params.last.minutes() * MINUTE_MS);
 
     let mut counts: BTreeMap<(u64, Name), EndedCount> = BTreeMap::new();
-    let (mut positions, mut counting) = (Vec::new(), true);
+    let mut positions = Vec::new();
     let freshness = http.freshness(params.stale, None).await?;
     for partition in &partitions {
         let ((), position) = api.read(partition, freshness, |_| Ok(())).await?;
         positions.push(position);
-        counting &= api.level(partition).await? >= levels::ENDED_RUNS_COUNTED;
         for part in 0..params.last.minutes() / MINUTES_IN_ONE_READ {
             let first = Timestamp(from_ms + part * MINUTES_IN_ONE_READ * MINUTE_MS);
             let read = api.scan(partition, Freshness::Stale, move |rows| {
@@ -174,7 +171,7 @@ async fn run_history(
         from: format::time(from_ms),
         until: format::time(until_ms),
         interval_seconds: number(interval_ms / 1_000),
-        counting,
+        counting: true,
         counts: counts.collect(),
     };
     Ok(JsonResponse::new(positions, history))

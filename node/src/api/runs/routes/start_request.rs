@@ -201,7 +201,7 @@ pub struct Started {
     version: u32,
     /// `false` if the run already existed with the same input, or if it has taken this start by a rule for overlaps.
     created: bool,
-    /// `null` if a later generation has begun since, or if the leader runs an older release.
+    /// `null` if a later generation has begun since.
     status: Option<Status>,
     /// The ended run, if requested with `Prefer: wait` and if it ended in time.
     run: Option<Run>,

@@ -95,10 +95,7 @@ async fn find_problems(
 ) -> Result<BTreeMap<u32, v1::Failure>, Status> {
     let (mut problems, mut drives) = (BTreeMap::new(), Vec::new());
     for (number, value) in (0..).zip(values) {
-        match value
-            .drive(version, number)
-            .filter(|_| worker.checks_values())
-        {
+        match value.drive(version, number) {
             Some(drive) => drives.push(drive),
             None => {
                 let (code, message) = (NOT_CHECKED.to_owned(), String::new());

@@ -4,7 +4,6 @@ use holdfast_codec::wire::relay;
 use holdfast_scheduler::{
     entry::{ClientCommand, RequestReply, SettleOutgoing},
     ids::{OperationNo, RequestId, RunId},
-    levels,
     reply::{Outcome, Rejected, Reply},
     rows::{Key, TypedRows},
     values::{outgoing::OutgoingRequest, request::RequestOutcome},
@@ -16,20 +15,20 @@ use super::{
 use crate::core_simulation::{accounts::NAMESPACE, invariants::ObservedRun};
 
 impl InvariantChecker {
-    /// This needs the runs as they were before the entry. Returns a request that has to be sent again.
+    /// This needs the runs as they were before the entry.
     pub(in super::super) fn check_settled(
         &mut self,
         entry: &Observation<'_>,
-    ) -> Result<Option<Sent>, Violation> {
+    ) -> Result<(), Violation> {
         self.note_exceptions(entry);
         let Some((ClientCommand::SettleOutgoing(settle), Reply::Done)) =
             entry.client_commands().next()
         else {
-            return self.check_no_outcomes(entry).map(|()| None);
+            return self.check_no_outcomes(entry);
         };
         let Some(sent) = self.outgoing.in_flight.remove(&settle.key) else {
             self.reached.push(Milestone::SettledAgain);
-            return self.check_no_outcomes(entry).map(|()| None);
+            return self.check_no_outcomes(entry);
         };
         let (request, reply) = (&sent.request, &settle.reply);
         require!(
@@ -40,7 +39,7 @@ impl InvariantChecker {
         self.check_receiver(request, &without_hint(reply))?;
         if request.undo_attempt.is_some() {
             self.follow_undo(&sent, reply, entry);
-            return self.check_no_outcomes(entry).map(|()| None);
+            return self.check_no_outcomes(entry);
         }
         if matches!(code_of(reply), Some("TIMED_OUT" | "RUN_ENDED")) {
             self.follow_withdrawn(&sent, entry);
@@ -48,7 +47,7 @@ impl InvariantChecker {
         if sent.operation.is_none() && request.spec.send_after.is_some() {
             self.follow_undelivered(request, settle, entry)?;
         }
-        self.check_sender(sent, reply, entry)
+        self.check_sender(&sent, reply, entry)
     }
 
     /// A request that no function has received needs another ID, unless a second try continues it.
@@ -76,10 +75,8 @@ impl InvariantChecker {
     ) -> Result<(), Violation> {
         let id = &request.sender;
         let is_lost = code_of(&settle.reply).is_some() && !settle.is_dead_letter;
-        let is_kept = is_lost
-            && self.level() >= levels::REFUSED_SENDS_KEPT
-            && self.runs.get(id).is_some_and(ObservedRun::is_entity)
-            && entry.has_data(id);
+        let is_kept =
+            is_lost && self.runs.get(id).is_some_and(ObservedRun::is_entity) && entry.has_data(id);
         let letter = entry.undelivered_letter(id);
         require!(
             letter.map(|letter| &letter.input) == is_kept.then_some(&request.input),
@@ -187,16 +184,15 @@ impl InvariantChecker {
     /// The sender gets exactly this outcome. It may miss only the refusal of a request that it has given up.
     fn check_sender(
         &mut self,
-        sent: Sent,
+        sent: &Sent,
         reply: &RequestReply,
         entry: &Observation<'_>,
-    ) -> Result<Option<Sent>, Violation> {
+    ) -> Result<(), Violation> {
         let Some((generation, number)) = sent.operation else {
-            return self.check_no_outcomes(entry).map(|()| None);
+            return self.check_no_outcomes(entry);
         };
         let id = &sent.request.sender;
         let is_ending = self.open_runs.get(id).is_none_or(|run| run.is_ending());
-        let may_be_sent_again = generation.0 > 1 && self.level() < levels::SECOND_TRIES;
         let run = self.run_mut(id, generation);
         let operation = run.and_then(|run| run.operations.get_mut(&number));
         let operation = operation.expect("the sender has this operation");
@@ -211,9 +207,6 @@ impl InvariantChecker {
         let is_right = match (&got[..], reply) {
             ([], _) if entry.is_terminated(id) => true,
             ([], RequestReply::Refusal { .. }) if is_given_up => true,
-            ([], _) if may_be_sent_again && code_of(reply) == Some("TIMED_OUT") => {
-                return Ok(Some(sent));
-            }
             ([(run, operation, outcome)], _) if (*run, *operation) == (id, number) => match outcome
             {
                 Outcome::Done(value) => *reply == RequestReply::Value(value.clone()),
@@ -227,7 +220,7 @@ impl InvariantChecker {
             "outgoing",
             "request {number} of run {id} was settled with {reply:?}, but the journals got {got:?}"
         );
-        Ok(None)
+        Ok(())
     }
 
     fn check_no_outcomes(&self, entry: &Observation<'_>) -> Result<(), Violation> {

@@ -11,8 +11,7 @@ use bytes::Bytes;
 use holdfast_scheduler::{
     bounds,
     entry::{RequestReply, SendRequest, WithdrawRequest},
-    ids::{Digest, FeatureLevel, Name, OperationNo, RequestId},
-    levels,
+    ids::{Digest, Name, OperationNo, RequestId},
     reply::{Outcome, Status},
     time::Timestamp,
     values::{request::RequestOutcome, run::Run},
@@ -39,9 +38,8 @@ pub struct Inbox {
     /// The requests that have got an outcome in the current entry.
     pub settled: BTreeSet<RequestId>,
     pub reached: Vec<Milestone>,
-    /// Whether the run is an entity, at a level with dead letters.
+    /// Whether the run is an entity.
     pub keeps_letters: bool,
-    pub level: FeatureLevel,
     arrivals: u64,
 }
 
@@ -119,10 +117,7 @@ impl Inbox {
     }
 
     fn try_of(&self, send: &SendRequest) -> u32 {
-        let sender = send
-            .sender
-            .as_ref()
-            .filter(|_| self.level >= levels::SECOND_TRIES);
+        let sender = send.sender.as_ref();
         sender.map_or(0, |sender| sender.this_try.number)
     }
 
@@ -152,14 +147,14 @@ impl Inbox {
         })
     }
 
-    pub fn has_room_for(&self, send: &SendRequest, level: FeatureLevel) -> bool {
+    pub fn has_room_for(&self, send: &SendRequest) -> bool {
         // Requests that the function ignores do not keep out one that it waits for.
         let is_awaited = self
             .waiting
             .values()
             .any(|names| names.contains(&send.name));
         let passes = is_awaited && self.open.iter().any(|open| open.receive.is_none());
-        let factor = 1 + usize::from(passes && level >= levels::FULL_QUEUE_ADMITS_AWAITED);
+        let factor = 1 + usize::from(passes);
         self.open.len() < factor * bounds::OPEN_REQUESTS_MAX
             && self.open_bytes + send.input.len() as u64
                 <= factor as u64 * bounds::OPEN_REQUEST_BYTES_MAX
@@ -220,11 +215,7 @@ impl Inbox {
     /// A withdrawal counts only if the request could still reach a function.
     pub fn withdraw(&mut self, withdrawal: &WithdrawRequest) {
         let id = &withdrawal.id;
-        let try_number = if self.level >= levels::SECOND_TRIES {
-            withdrawal.try_number
-        } else {
-            0
-        };
+        let try_number = withdrawal.try_number;
         let is_waiting = self.is_queued(id) && !self.is_retry(id);
         let is_unknown = !self.known.contains_key(id);
         let known = self.known.entry(id.clone()).or_default();

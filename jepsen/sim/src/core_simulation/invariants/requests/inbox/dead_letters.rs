@@ -4,7 +4,6 @@ use bytes::Bytes;
 use holdfast_scheduler::{
     entry::{ClientCommand, LetterAction, RequestReply, SendRequest},
     ids::{RequestId, RunId},
-    levels,
     reply::{Reply, Status},
     rows::{Key, Row},
     time::{Millis, Timestamp},
@@ -140,8 +139,7 @@ impl Inbox {
         };
         match (&known.outcome, known.origin.run().cloned()) {
             (Some(RequestOutcome::Refused { code, .. }), sender) => {
-                let stays = !known.earlier_refusals.is_empty()
-                    && self.level >= levels::REFUSED_RETRIES_KEPT;
+                let stays = !known.earlier_refusals.is_empty();
                 known.is_dead_letter = known.origin.is_send()
                     || (sender.is_none() && (is_mistake(code) || code == STOPPED || stays));
                 self.reached
