@@ -17,8 +17,6 @@ use serde_json::{
 };
 use twox_hash::XxHash3_64;
 
-use crate::protocol;
-
 /// The largest JSON text of the input of an item of a map, or of a view. Nodes have the same limit.
 pub(crate) const VALUE_BYTES_MAX: usize = 256 * 1024;
 /// The largest JSON text of any other value, such as the input or output of a run or a step. Nodes have the same limit.
@@ -314,15 +312,6 @@ struct Widened;
 impl Formatter for Widened {
     fn write_f32<W: ?Sized + io::Write>(&mut self, writer: &mut W, value: f32) -> io::Result<()> {
         CompactFormatter.write_f64(writer, f64::from(value))
-    }
-}
-
-/// The size that the output of a run, and the input or output of a step, may have.
-pub(crate) fn large_value_bytes_max(protocol: u32) -> usize {
-    if protocol >= protocol::ACCEPTS_LARGE_VALUES {
-        LARGE_VALUE_BYTES_MAX
-    } else {
-        VALUE_BYTES_MAX
     }
 }
 

@@ -9,8 +9,6 @@ use std::{
     time::Duration,
 };
 
-use bytes::Bytes;
-
 use crate::status::Status;
 
 /// The size at which nodes cut error texts (`scheduler::bounds::ERROR_TEXT_BYTES_MAX`), less the few words that they
@@ -267,22 +265,13 @@ pub enum StepError {
     Stopped,
     /// Created by the SDK alone: the step has succeeded, but its output cannot be recorded.
     #[doc(hidden)]
-    Unrecorded(Unrecorded),
+    Unrecorded(String),
     /// Created by the SDK alone: only a person can decide whether the step has to run.
     #[doc(hidden)]
     Unsure(String),
     /// Created by the SDK alone: like `Retryable`, but a timeout or a broken connection is among the causes.
     #[doc(hidden)]
     Unanswered(String),
-}
-
-/// An output that cannot be written as JSON, or would lose information.
-#[doc(hidden)]
-#[derive(Debug, Clone)]
-pub struct Unrecorded {
-    /// The JSON with the loss. `None` if there is none at all.
-    pub(crate) output: Option<Bytes>,
-    pub(crate) why: String,
 }
 
 impl StepError {
@@ -343,12 +332,12 @@ impl Display for StepError {
         f.write_str(match self {
             Self::Retryable { message, .. }
             | Self::Terminal { message, .. }
+            | Self::Unrecorded(message)
             | Self::Unsure(message)
             | Self::Unanswered(message)
             | Self::Throttled { message, .. } => message,
             Self::NotYet { .. } => "not yet",
             Self::Stopped => "the attempt was stopped",
-            Self::Unrecorded(output) => &output.why,
         })
     }
 }

@@ -13,7 +13,6 @@ use crate::{
     cx::{Cx, Either, StepBody, WorkflowState},
     error::Fail,
     names::{Signal, Step, View, Workflow},
-    protocol,
     worker::driver::{Actions, Driver, DriverState},
 };
 
@@ -135,7 +134,6 @@ fn driver() -> Driver {
     };
     let (run, queue) = ("order-7".to_owned(), "shop".to_owned());
     let state = Rc::new(WorkflowState::new(run, queue, Box::new(find_step_body)));
-    state.set_protocol(protocol::SAVES_VALUES);
     let cx = Cx(Rc::clone(&state));
     let future = async move {
         let output = function(cx).await?;

@@ -491,15 +491,6 @@ pub(crate) fn describe_intent(intent: &v1::Intent) -> Option<String> {
     ))
 }
 
-/// Whether an intent withdraws what the function has dropped after a race.
-pub(crate) fn withdraws_dropped(intent: &v1::Intent) -> bool {
-    let Some(v1::intent::Kind::Withdraw(withdrawn)) = &intent.kind else {
-        return false;
-    };
-    let key = intent.key.as_ref();
-    !withdrawn.operations.is_empty() && key.is_some_and(|key| key.name == CLOSED_BY_DROP)
-}
-
 /// The input of a step, a child run or the first item of a map. Empty for all other operations.
 pub(crate) fn input_of(kind: &v1::intent::Kind) -> bytes::Bytes {
     match kind {

@@ -105,7 +105,6 @@ mod marks;
 mod names;
 mod notice;
 mod profile;
-mod protocol;
 #[cfg(feature = "run-export")]
 #[doc(hidden)]
 pub mod run_export;

@@ -251,9 +251,8 @@ impl StepCx {
     /// ```
     ///
     /// # Errors
-    /// Returns `Stopped` if the lease is lost or the run is cancelled: return at once. Returns `Retryable` if some
-    /// nodes run an older release, and `Terminal` with the code `NOT_EMITTED` if the piece is larger than 256 KiB or
-    /// cannot be written as JSON.
+    /// Returns `Stopped` if the lease is lost or the run is cancelled: return at once. Returns `Terminal` with the
+    /// code `NOT_EMITTED` if the piece is larger than 256 KiB or cannot be written as JSON.
     ///
     /// If the cluster refuses a batch, for example because the run has 64 other streams, later calls return
     /// `NOT_EMITTED` as well. The step then fails with this code even if it returns an output.
@@ -284,7 +283,6 @@ impl StepCx {
             PIECE_BYTES_MAX,
         )
         .terminal(NOT_EMITTED)?;
-        self.0.saver.verify_streams()?;
         let emitted = self.emitter().emit(stream, piece);
         let emitted = self.0.stop.run_until_cancelled(emitted).await;
         emitted.unwrap_or(Err(StepError::Stopped))
@@ -369,13 +367,12 @@ impl StepCx {
     /// [`saved_by_step`](Self::saved_by_step).
     ///
     /// # Errors
-    /// Returns `Retryable` if the value is not of this type, or if the cluster cannot save values yet, because some of
-    /// its nodes run an older release.
+    /// Returns `Retryable` if the value is not of this type.
     pub fn saved<T: DeserializeOwned>(&self) -> StepResult<Option<T>> {
-        match self.0.saver.newest() {
-            Some(json) => self.read("the saved value", &json).map(Some),
-            None => self.0.saver.verify_support().map(|()| None),
-        }
+        let saved = self.0.saver.newest();
+        saved
+            .map(|json| self.read("the saved value", &json))
+            .transpose()
     }
 
     /// In an undo: the last value that the step to undo had [saved](Self::save), for example to cancel the job that it

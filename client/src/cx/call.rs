@@ -20,10 +20,10 @@ use super::{
 use crate::{
     debug::show_fields,
     digest::{self, LARGE_VALUE_BYTES_MAX},
-    error::{self, StepError, StepFailed, StepResult, Unrecorded},
+    error::{self, StepError, StepFailed, StepResult},
     journal::Digests,
     names::{self, Data, Found, Probe, Step, Undo},
-    notice, protocol, shape,
+    notice, shape,
     step_cx::StepCx,
     time::millis,
 };
@@ -62,17 +62,11 @@ impl<I: Data, O: Data> Call<I, O> {
         let input = state
             .convert(|| digest::encode_argument(input))
             .unwrap_or_else(|cause| panic!("{}", state.explain_unrecordable(what, &cause)));
-        // An older worker or node may have recorded this input although it loses something. A replay must accept it.
-        let is_recorded = state.is_recorded(&key);
-        let max = if is_recorded {
-            LARGE_VALUE_BYTES_MAX
+        // An earlier release may have recorded this input although it loses something. A replay must accept it.
+        let checked = if state.is_recorded(&key) {
+            digest::check_size_below(what, &input.json, LARGE_VALUE_BYTES_MAX)
         } else {
-            digest::large_value_bytes_max(state.protocol())
-        };
-        let checked = if is_recorded || state.protocol() < protocol::TOLERATES_BAD_VALUES {
-            digest::check_size_below(what, &input.json, max)
-        } else {
-            state.check_recordable(what, &input, max)
+            state.check_recordable(what, &input, LARGE_VALUE_BYTES_MAX)
         };
         if let Err(why) = checked {
             panic!("{why}");
@@ -330,20 +324,16 @@ impl<I, O: Data> Future for Call<I, O> {
 }
 
 /// Encodes the output of a step. No error leads to another attempt, because the step has taken effect. The executor
-/// checks the size, since the maximum depends on the protocol.
+/// checks the size, since a codec may change it.
 pub(crate) fn encode_output<O: Data>(output: &O) -> StepResult<Bytes> {
     // Whether an output can be written may depend on its data, for example on the name of a file.
     let written = catch_unwind(AssertUnwindSafe(|| digest::text(output)))
-        .map_err(|panic| unrecorded(None, error::panic_text(&*panic)))?;
-    let output = written.map_err(|cause| unrecorded(None, cause.to_string()))?;
+        .map_err(|panic| StepError::Unrecorded(error::panic_text(&*panic)))?;
+    let output = written.map_err(|cause| StepError::Unrecorded(cause.to_string()))?;
     match output.loss {
         None => Ok(output.json),
-        Some(loss) => Err(unrecorded(Some(output.json), loss)),
+        Some(loss) => Err(StepError::Unrecorded(loss)),
     }
-}
-
-fn unrecorded(output: Option<Bytes>, why: String) -> StepError {
-    StepError::Unrecorded(Unrecorded { output, why })
 }
 
 pub(super) fn read_output<O: Data>(
@@ -385,21 +375,19 @@ mod tests {
     fn an_output_that_json_cannot_represent_is_not_recorded() {
         let price = |price: f64| HashMap::from([("price".to_owned(), Some(price))]);
         assert_eq!(encode_output(&price(1.5)).unwrap(), r#"{"price":1.5}"#);
-        let Err(StepError::Unrecorded(output)) = encode_output(&price(f64::NAN)) else {
+        let Err(StepError::Unrecorded(why)) = encode_output(&price(f64::NAN)) else {
             panic!("the output is recorded");
         };
-        assert_eq!(output.output.unwrap(), r#"{"price":null}"#);
-        assert!(output.why.contains("price is NaN"), "{}", output.why);
+        assert!(why.contains("price is NaN"), "{why}");
     }
 
     #[test]
     fn an_output_that_has_no_json_at_all_is_not_recorded_either() {
         let no_text = PathBuf::from(OsStr::from_bytes(b"caf\xe9.pdf"));
-        let Err(StepError::Unrecorded(output)) = encode_output(&no_text) else {
+        let Err(StepError::Unrecorded(why)) = encode_output(&no_text) else {
             panic!("the step is repeated or fails");
         };
-        assert!(output.output.is_none());
-        assert!(output.why.contains("UTF-8"), "{}", output.why);
+        assert!(why.contains("UTF-8"), "{why}");
     }
 
     #[test]
@@ -411,9 +399,9 @@ mod tests {
                 panic!("attempt to add with overflow")
             }
         }
-        let Err(StepError::Unrecorded(output)) = encode_output(&Sum) else {
+        let Err(StepError::Unrecorded(why)) = encode_output(&Sum) else {
             panic!("the step is repeated or fails");
         };
-        assert!(output.why.contains("with overflow"), "{}", output.why);
+        assert!(why.contains("with overflow"), "{why}");
     }
 }

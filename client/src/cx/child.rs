@@ -24,7 +24,6 @@ use crate::{
     error::{Cancelled, ChildFailed},
     journal::{Digests, OperationKey},
     names::Data,
-    protocol,
     time::millis,
 };
 
@@ -240,14 +239,10 @@ impl NewRun {
 
     /// Why the child cannot have its id. Nodes would refuse the whole Advance of its parent.
     fn refusal(&self) -> Option<String> {
-        let state = &self.operation.state;
-        // If an earlier release has refused the id, the journal has its reason, and a replay gets that again.
-        let is_too_new = !self.is_plain
-            && (state.protocol() < protocol::ACCEPTS_WIDE_NAMES
-                || state.has_next_record("refused_child"));
-        let too_new = "until all nodes are upgraded, a run id has no spaces, and only the characters of ASCII";
+        // An earlier release has refused ids with spaces, or outside of ASCII. A replay gets the reason from the journal.
+        let was_refused = !self.is_plain && self.operation.state.has_next_record("refused_child");
         let invalid = names::parse("a run id", &self.id).err();
-        invalid.or_else(|| is_too_new.then(|| too_new.to_owned()))
+        invalid.or_else(|| was_refused.then(String::new))
     }
 
     fn poll(&mut self, waker: &Waker) -> Poll<outcome::Kind> {

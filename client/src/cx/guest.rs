@@ -334,7 +334,7 @@ impl Function {
         });
         match action.unwrap_or_else(|cause| break_with(format!("an option is wrong: {cause}"))) {
             Action::Complete { output } => {
-                let encode = || encode_run_output(&state, &output.0, state.protocol());
+                let encode = || encode_run_output(&state, &output.0);
                 return Some(End::Returned(Ok(state.convert(encode))));
             }
             Action::Fail {

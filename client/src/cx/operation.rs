@@ -22,7 +22,6 @@ use crate::{
     debug::show_fields,
     error::Cancelled,
     journal::{Digests, OperationKey, RECEIVE},
-    protocol,
 };
 
 /// A durable operation, such as a timer. Await it to start it and to get its result.
@@ -179,15 +178,8 @@ impl Operation {
     }
 
     /// Lets a wait continue, because the function cannot read the payload that it has just received.
-    ///
-    /// # Panics
-    /// The cluster cannot open a wait again. It then quarantines the run with this text, and nothing is lost.
     pub(super) fn ignore_payload(&mut self, why: String) {
         let (entry, subject) = (self.entry(), self.subject());
-        if self.state.protocol() < protocol::TOLERATES_BAD_VALUES {
-            let what = format_args!("{subject} has a payload of another type");
-            panic!("{what}: {}", self.state.hide_cause(what, why));
-        }
         self.is_over = false;
         let kind = self.wait.expect("only waits get payloads");
         self.state.add_unreadable(entry, kind, &subject, why);

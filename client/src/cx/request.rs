@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     Data, Handler, Request, StepFailed, Workflow, debug::show_fields, digest, journal::Digests,
-    notice, protocol, time::millis,
+    notice, time::millis,
 };
 
 /// Ends the wait of two entities that have sent each other a request.
@@ -124,17 +124,13 @@ impl Cx {
     /// ```
     ///
     /// # Panics
-    /// The function is no handler, the ID is invalid, the input is larger than 256 KiB, or a node has a release before 0.5.0.
+    /// The function is no handler, the ID is invalid, or the input is larger than 256 KiB.
     pub fn start<I: Data, O>(&self, workflow: Workflow<I, O>, id: &str, input: I) {
         self.start_by_name(workflow.name(), id, &input);
     }
 
     pub(super) fn start_by_name<I: Data>(&self, workflow: &str, id: &str, input: &I) {
         self.0.with_handler("start", |_| ());
-        assert!(
-            self.0.protocol() >= protocol::STARTS_WITH_COMMIT,
-            "cx.start needs release 0.5.0 on all nodes; upgrade them first"
-        );
         let target = v1::RequestTarget {
             run_id: id.to_owned(),
             workflow: workflow.to_owned(),

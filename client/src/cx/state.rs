@@ -44,7 +44,6 @@ use super::{
 use crate::{
     codec::Payloads,
     journal::{self, Digests, Divergence, Journal, OperationKey},
-    protocol,
     time::unix_ms,
 };
 
@@ -73,7 +72,6 @@ pub(crate) struct WorkflowState {
     stopwatch: Option<Box<dyn Fn(Stopwatch)>>,
     /// The last `Pause` or `Resume`.
     last_switch: Cell<Stopwatch>,
-    protocol: Cell<u32>,
     /// Decides which causes of errors the cluster gets.
     payloads: Payloads,
     /// Lets the driver know that a guest has answered. None: the thread of the function waits for the answer.
@@ -150,7 +148,6 @@ impl WorkflowState {
             clock: None,
             stopwatch: None,
             last_switch: Cell::new(Stopwatch::Resume),
-            protocol: Cell::new(protocol::FIRST),
             payloads: Payloads::default(),
             wake_driver: None,
             keep_lease: None,
@@ -251,21 +248,12 @@ impl WorkflowState {
         self.record(name, || unix_ms(self.now()))
     }
 
-    /// The protocol version of the partition that the run belongs to.
-    pub(crate) fn protocol(&self) -> u32 {
-        self.protocol.get()
-    }
-
-    pub(crate) fn set_protocol(&self, protocol: u32) {
-        self.protocol.set(protocol);
-    }
-
     pub(crate) fn set_settings(&self, drive: &v1::Drive) {
         self.inner.borrow_mut().settings = RunSettings {
             withdraws_dropped: drive.withdraws_dropped,
             #[cfg(feature = "host")]
             schedule_zone: drive.schedule_zone.clone(),
-            past_rules: changed_past::PastRules::new(drive, self.protocol()),
+            past_rules: changed_past::PastRules::new(drive),
         };
     }
 

@@ -334,7 +334,7 @@ mod tests {
     use futures::FutureExt;
 
     use super::*;
-    use crate::{journal::EventBatch, protocol};
+    use crate::journal::EventBatch;
 
     #[test]
     fn a_bool_is_read_from_a_json_bool_or_a_verdict_and_from_nothing_else() {
@@ -375,7 +375,6 @@ mod tests {
         let find_step_body = Box::new(|_: &str, _: Bytes| None);
         let state = WorkflowState::new("order-7".to_owned(), "orders".to_owned(), find_step_body);
         let state = Rc::new(state);
-        state.set_protocol(protocol::TOLERATES_BAD_VALUES);
         let mut wait = Wait::<u32>::new(Rc::clone(&state), "go");
         let mut poll = || wait.poll_unpin(&mut Context::from_waker(Waker::noop()));
         let signal = |json: &'static str| {

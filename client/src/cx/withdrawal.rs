@@ -5,10 +5,7 @@ use std::{collections::BTreeMap, task::Waker};
 use holdfast_proto::v1::{self, intent, outcome};
 
 use super::state::{Inner, WorkflowState};
-use crate::{
-    journal::{CLOSED_BY_DROP, CLOSED_BY_FOLD, Digests, OperationKey},
-    protocol,
-};
+use crate::journal::{CLOSED_BY_DROP, CLOSED_BY_FOLD, Digests, OperationKey};
 
 /// The number of operations in one withdrawal. The core accepts no more.
 const WITHDRAWN_MAX: usize = 1_000;
@@ -134,8 +131,8 @@ impl WorkflowState {
     /// an earlier release has left the wait open, and would not return its signal.
     pub(super) fn close_newly_dropped_waits(&self, inner: &mut Inner) {
         let dropped = inner.cleanups.take(Cleanup::CloseWait);
-        if self.protocol() < protocol::COMPOSES_OPERATIONS || inner.events.is_cancelled() {
-            return; // the cluster cannot store it yet, or accepts nothing more
+        if inner.events.is_cancelled() {
+            return; // the cluster accepts nothing more
         }
         let mut waits = Vec::new();
         for wait in dropped {

@@ -9,7 +9,7 @@ use serde_json::value::RawValue;
 use super::values::Payload;
 use crate::{
     RequestError,
-    error::{ClientError, RunError, StepError, Unrecorded, details},
+    error::{ClientError, RunError, StepError, details},
 };
 
 pub(crate) type Answer = Result<Box<RawValue>, CallError>;
@@ -145,10 +145,7 @@ impl CallError {
             Kind::Retry if self.is_unanswered => StepError::Unanswered(message),
             Kind::Unsure => StepError::Unsure(message),
             Kind::Stopped => StepError::Stopped,
-            Kind::Unrecorded => StepError::Unrecorded(Unrecorded {
-                output: None,
-                why: message,
-            }),
+            Kind::Unrecorded => StepError::Unrecorded(message),
             _ => StepError::Retryable { message, after },
         }
     }

@@ -212,10 +212,6 @@ impl Driver {
         self.outbox.clone()
     }
 
-    pub(crate) fn set_protocol(&self, protocol: u32) {
-        self.state.set_protocol(protocol);
-    }
-
     /// Starts none of these steps any more. If one is granted, the run is returned once its running steps are over.
     pub(crate) fn leave(&mut self, steps: LeftSteps) {
         self.left_steps = self.left_steps.max(steps);

@@ -36,7 +36,7 @@ use super::{
     stuck::{end_after_panic, guard},
     suspended_runs::SuspendedRuns,
 };
-use crate::{codec::Payloads, notice::LastingProblem, protocol::Protocols};
+use crate::codec::Payloads;
 
 /// After this time, drivers let the loop of a host read and write frames, even if more messages wait.
 const LOOP_HELD_MAX: Duration = Duration::from_millis(5);
@@ -61,7 +61,6 @@ pub(super) fn start(
         shutting_down,
         inbox: Mutex::new(inbox),
         left_steps: Mutex::default(),
-        protocols: Protocols::default(),
         outboxes: Mutex::default(),
         incomplete: Mutex::default(),
         returned: Mutex::default(),
@@ -92,7 +91,6 @@ struct Shared {
     inbox: Mutex<UnboundedReceiver<ToDriver>>,
     /// Not `None` once the worker shuts down.
     left_steps: Mutex<LeftSteps>,
-    protocols: Protocols,
     /// The outboxes of all runs that are driven.
     outboxes: Mutex<ByRun<Outbox>>,
     /// Drives whose journal has not arrived completely. If the next thread had only the last part, it could take that
@@ -163,8 +161,6 @@ struct DriverThread {
     /// Notified as `ToDriver::Flush` says.
     flushes: Vec<oneshot::Sender<bool>>,
     metrics: RunMetrics,
-    /// Runs wait until all nodes have a newer release.
-    outdated: LastingProblem,
 }
 
 impl DriverThread {
@@ -180,7 +176,6 @@ impl DriverThread {
             unconfirmed_stops: Vec::new(),
             flushes: Vec::new(),
             metrics: RunMetrics::default(),
-            outdated: LastingProblem::after(Duration::ZERO),
         }
     }
 
@@ -270,7 +265,6 @@ impl DriverThread {
 
     fn handle(&mut self, message: ToDriver) {
         match message {
-            ToDriver::Protocol(partition, protocol) => self.set_protocol(partition, protocol),
             ToDriver::Drive(partition, drive) => self.drive(partition, drive),
             ToDriver::News(partition, mut news) => {
                 let key = RunKey::new(partition, mem::take(&mut news.run));
@@ -302,15 +296,6 @@ impl DriverThread {
                 drivers.for_each(|driver| driver.leave(steps));
             }
             ToDriver::Flush(flush) => self.flushes.push(flush),
-        }
-    }
-
-    fn set_protocol(&self, partition: u32, protocol: u32) {
-        self.shared.protocols.set(partition, protocol);
-        for (key, driver) in &self.driven {
-            if key.partition == partition {
-                driver.set_protocol(protocol);
-            }
         }
     }
 

@@ -46,8 +46,7 @@ use crate::{
     call::in_step_of,
     codec::Payloads,
     digest,
-    error::{self, StepError, StepResult, Unrecorded},
-    protocol::{self, Protocols},
+    error::{self, StepError, StepResult},
     step_cx::{App, Attempt, StepCx},
     time::millis,
 };
@@ -104,7 +103,6 @@ struct Shared {
     lease_times: LeaseTimes,
     nodes: NodeSender,
     drivers: Mutex<Option<DriverSender>>,
-    protocols: Arc<Protocols>,
     metrics: AttemptMetrics,
     spans: Option<Arc<Spans>>,
     payloads: Payloads,
@@ -140,7 +138,6 @@ impl Executor {
             lease_times,
             nodes,
             drivers: Mutex::new(Some(drivers)),
-            protocols: Arc::default(),
             metrics: AttemptMetrics::default(),
             spans,
             payloads,
@@ -166,15 +163,6 @@ impl Executor {
 
     pub(super) fn failures(&self) -> &Failures {
         &self.0.failures
-    }
-
-    pub(super) fn set_protocol(&self, partition: u32, protocol: u32) {
-        self.0.protocols.set(partition, protocol);
-    }
-
-    /// The protocol version of a partition.
-    pub(super) fn protocol(&self, partition: u32) -> u32 {
-        self.0.protocols.of(partition)
     }
 
     pub(super) fn send_to_node(&self, partition: u32, message: ToNode) {
@@ -206,11 +194,10 @@ impl Executor {
                 },
             );
         }
-        let protocol = self.protocol(partition);
         let executor = self.clone();
         self.0.handle.spawn(async move {
             let cx = executor.step_cx(&assignment, stop);
-            let outcome = executor.execute(&assignment, cx.clone(), protocol).await;
+            let outcome = executor.execute(&assignment, cx.clone()).await;
             let traceback = cx.0.traceback.get().cloned().unwrap_or_default();
             let read_key = cx.0.has_read_key.load(Ordering::Relaxed);
             executor.send_outcome(
@@ -235,7 +222,7 @@ impl Executor {
             has_ended: false,
             is_emitting_rest: false,
             is_end_awaited: false,
-            timeout: self.timeout(assignment.run.partition, &assignment.grant),
+            timeout: self.timeout(&assignment.grant),
             stop: stop.clone(),
         };
         match self.0.attempts.lock().entry(lease) {
@@ -253,7 +240,7 @@ impl Executor {
         self.0.attempts.lock().contains_key(&(partition, fence))
     }
 
-    async fn execute(&self, assignment: &Assignment, cx: StepCx, protocol: u32) -> Kind {
+    async fn execute(&self, assignment: &Assignment, cx: StepCx) -> Kind {
         let (run, step) = (&assignment.run.run, &assignment.body.step);
         let (started_at, started) = (SystemTime::now(), Instant::now());
         self.0.metrics.started();
@@ -264,12 +251,12 @@ impl Executor {
             let timeout = timeout_of(&assignment.grant);
             let times_out_at =
                 timeout.and_then(|time| tokio::time::Instant::now().checked_add(time));
-            let body = run_body(assignment, cx, stop, protocol, self.0.places.get());
+            let body = run_body(assignment, cx, stop, self.0.places.get());
             let mut outcome = in_step_of(run.clone(), body).await;
             if times_out_at.is_some_and(|at| at <= tokio::time::Instant::now()) {
                 outcome = unanswered::judge_after_timeout(assignment, outcome);
             }
-            self.encode_output(outcome, assignment, protocol)
+            self.encode_output(outcome, assignment)
         };
         #[cfg(feature = "testing")]
         let running = crate::call::as_attempt(assignment.grant.fence, running);
@@ -292,7 +279,7 @@ impl Executor {
         if let Some(emitter) = attempt_cx.0.emitter.get()
             && let Some(error) = self.emit_rest(assignment, emitter, &outcome).await
         {
-            outcome = outcome_of(Err(error), &attempt_cx, assignment.read_output, protocol);
+            outcome = outcome_of(Err(error), &attempt_cx, assignment.read_output);
         }
         span.record("outcome", outcome_name(&outcome));
         cut_texts(&mut outcome);
@@ -341,11 +328,11 @@ impl Executor {
     ///
     /// If the output is too large, also once it is encoded, or if the codec panics, the step is left to a person. It
     /// would otherwise be executed again and again.
-    fn encode_output(&self, outcome: Kind, assignment: &Assignment, protocol: u32) -> Kind {
+    fn encode_output(&self, outcome: Kind, assignment: &Assignment) -> Kind {
         let Kind::Done(output) = &outcome else {
             return outcome;
         };
-        let max = digest::large_value_bytes_max(protocol);
+        let max = digest::LARGE_VALUE_BYTES_MAX;
         let what = "the step is done, but its output";
         let encode = || {
             digest::check_size_below(what, output, max)
@@ -358,7 +345,7 @@ impl Executor {
         match encoded {
             Ok(Some(encoded)) if assignment.assigned_by == AssignedBy::Node => Kind::Done(encoded),
             Ok(_) => outcome,
-            Err(message) => unrecorded("OUTPUT_TOO_LARGE", message, protocol),
+            Err(message) => unrecorded("OUTPUT_TOO_LARGE", message),
         }
     }
 
@@ -392,7 +379,6 @@ impl Executor {
             has_read_key: AtomicBool::new(false),
             saver: Arc::new(Saver::new(
                 self.0.nodes.clone(),
-                Arc::clone(&self.0.protocols),
                 assignment.run.clone(),
                 grant,
                 self.decode(&grant.saved),
@@ -617,7 +603,6 @@ async fn run_body(
     assignment: &Assignment,
     cx: StepCx,
     stop: CancellationToken,
-    protocol: u32,
     places: Option<&Semaphore>,
 ) -> Kind {
     // Blocking work that the body has started learns from its `StepCx` that the attempt is over.
@@ -638,7 +623,7 @@ async fn run_body(
     };
     let body = AssertUnwindSafe(body).catch_unwind();
     let mut body = pin!(body.map(|ended| match ended {
-        Ok(result) => outcome_of(result, &attempt, assignment.read_output, protocol),
+        Ok(result) => outcome_of(result, &attempt, assignment.read_output),
         Err(panic) => panicked(&*panic),
     }));
     let stopped = async {
@@ -680,12 +665,7 @@ fn panicked(panic: &(dyn Any + Send)) -> Kind {
     })
 }
 
-fn outcome_of(
-    result: StepResult<Bytes>,
-    cx: &StepCx,
-    read_output: ReadOutput,
-    protocol: u32,
-) -> Kind {
+fn outcome_of(result: StepResult<Bytes>, cx: &StepCx, read_output: ReadOutput) -> Kind {
     let read_output = |output| match read_output(output) {
         // The finding of a probe is of another type.
         Kind::Terminal(v1::Failure { code, message }) => {
@@ -721,30 +701,22 @@ fn outcome_of(
             message,
         }),
         Err(StepError::Stopped) => Kind::Stopped(v1::Empty {}),
-        Err(StepError::Unsure(message)) => unrecorded("OUTCOME_UNKNOWN", message, protocol),
-        Err(StepError::Unrecorded(Unrecorded { output, why })) => match output {
-            Some(output) if protocol < protocol::TOLERATES_BAD_VALUES => read_output(output),
-            _ => {
-                let what = "the step is done, but its output cannot be recorded";
-                let why = cx.hide_cause(what, why);
-                unrecorded("OUTPUT_TYPE", format!("{what}: {why}"), protocol)
-            }
-        },
+        Err(StepError::Unsure(message)) => unrecorded("OUTCOME_UNKNOWN", message),
+        Err(StepError::Unrecorded(why)) => {
+            let what = "the step is done, but its output cannot be recorded";
+            let why = cx.hide_cause(what, why);
+            unrecorded("OUTPUT_TYPE", format!("{what}: {why}"))
+        }
     }
 }
 
 /// The outcome of a step that is done, but whose output cannot be recorded. It must be neither repeated nor undone
-/// before a person has looked at it. Older nodes cannot leave it to a person, so it fails there with this code.
-fn unrecorded(code: &str, message: String, protocol: u32) -> Kind {
-    let failure = v1::Failure {
+/// before a person has looked at it.
+fn unrecorded(code: &str, message: String) -> Kind {
+    Kind::Unsure(v1::Failure {
         code: code.to_owned(),
         message,
-    };
-    if protocol >= protocol::TOLERATES_BAD_VALUES {
-        Kind::Unsure(failure)
-    } else {
-        Kind::Terminal(failure)
-    }
+    })
 }
 
 /// Cuts long texts, such as a whole page that an API has sent with its error, to the size that nodes store.

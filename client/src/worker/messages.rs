@@ -83,8 +83,6 @@ pub(crate) enum LeftSteps {
 
 /// A message to the driver thread, which decodes the payloads. A number is that of the partition.
 pub(crate) enum ToDriver {
-    /// The protocol version that a partition uses from now on.
-    Protocol(u32, u32),
     /// A run to drive. A long journal comes in several messages.
     Drive(u32, v1::Drive),
     /// Events and grants for a run that is driven here.

@@ -61,7 +61,7 @@ use crate::{
     error::{ClientError, Fail, StepError, StepResult},
     marks,
     names::{Data, Step, Workflow},
-    notice, protocol, shape,
+    notice, shape,
     step_cx::{App, StepCx},
 };
 pub(crate) use registry::{CallWorkflow, CreateStepBody};
@@ -457,9 +457,8 @@ where
             let input: I = state
                 .convert(|| marks::read(&input))
                 .map_err(|cause| unreadable_input(&state, cause.to_string()))?;
-            let protocol = state.protocol();
             let output = f(Cx(Rc::clone(&state)), input).await?;
-            Ok::<_, Fail>(state.convert(|| encode_run_output(&state, &output, protocol)))
+            Ok::<_, Fail>(state.convert(|| encode_run_output(&state, &output)))
         })
     })
 }
@@ -511,21 +510,13 @@ where
 ///
 /// # Panics
 /// The output cannot be recorded. The node then quarantines the run with the text of the panic, and undoes nothing.
-pub(crate) fn encode_run_output<O: Data>(
-    state: &WorkflowState,
-    output: &O,
-    protocol: u32,
-) -> Bytes {
+pub(crate) fn encode_run_output<O: Data>(state: &WorkflowState, output: &O) -> Bytes {
     let what = format_args!("the run's output");
     let output = digest::text(output)
         .unwrap_or_else(|cause| panic!("{}", state.explain_unrecordable(what, &cause)));
-    let max = digest::large_value_bytes_max(protocol);
-    digest::check_size_below(what, &output.json, max)
+    digest::check_size_below(what, &output.json, digest::LARGE_VALUE_BYTES_MAX)
         .unwrap_or_else(|too_large| panic!("{too_large}"));
-    if let Some(loss) = output
-        .loss
-        .filter(|_| protocol >= protocol::TOLERATES_BAD_VALUES)
-    {
+    if let Some(loss) = output.loss {
         panic!("{}", state.explain_unrecordable(what, &loss));
     }
     output.json

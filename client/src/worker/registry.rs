@@ -22,10 +22,11 @@ use super::{
 use crate::{
     client::Client,
     cx::{Clock, StepBody, WorkflowState, builtin_steps},
-    protocol,
 };
 
 const SDK: &str = concat!("rust/", env!("CARGO_PKG_VERSION"));
+/// The version of the protocol between workers and nodes. A node that does not speak it refuses the worker with HF5003.
+const PROTOCOL: u32 = 9;
 
 /// The longest name of a worker. Nodes have the same limit.
 const NAME_BYTES_MAX: usize = 120;
@@ -245,14 +246,9 @@ impl Registry {
         workflows.sort_by(|a, b| (&a.name, a.version).cmp(&(&b.name, b.version)));
         let mut steps: Vec<String> = self.steps.keys().cloned().collect();
         steps.sort();
-        // An older node would take an entity for a workflow, and ignore a capacity.
-        let has_entities = workflows.iter().any(|workflow| workflow.entity.is_some());
         v1::Hello {
-            protocol_min: if has_entities || self.capacity.is_some() {
-                protocol::ENTITIES
-            } else {
-                protocol::FIRST
-            },
+            protocol_min: PROTOCOL,
+            protocol_max: PROTOCOL,
             queue: self.queue.clone(),
             name: self.name.clone(),
             build: self.build.clone().unwrap_or_default(),

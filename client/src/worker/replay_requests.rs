@@ -69,8 +69,6 @@ impl IncompleteReplays {
 pub(super) struct Replayer {
     pub(super) registry: Arc<Registry>,
     pub(super) payloads: Payloads,
-    /// The protocol version of the partition that the runs belong to.
-    pub(super) protocol: u32,
     /// Sends the warnings about a run that was cancelled.
     pub(super) warn: Box<dyn Fn(Arc<v1::Advance>) + Send>,
 }
@@ -151,7 +149,6 @@ impl Replayer {
         let queue = self.registry.queue.clone();
         let state = WorkflowState::new(run, queue, no_steps);
         let state = Rc::new(state.with_payloads(self.payloads.clone()));
-        state.set_protocol(self.protocol);
         let function = (workflow.call)(Rc::clone(&state), drive.input.clone());
         let driver = Driver::new(Rc::clone(&state), function);
         if drive.fence == 0 {
@@ -254,7 +251,6 @@ mod tests {
         let replayer = Replayer {
             registry: Arc::new(Registry::new("orders")),
             payloads: Payloads::default(),
-            protocol: 1,
             warn: Box::new(drop),
         };
         let (answer, answered) = std::sync::mpsc::channel();

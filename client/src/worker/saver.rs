@@ -17,10 +17,7 @@ use tokio::{
 };
 
 use super::messages::{NodeSender, RunKey, ToNode};
-use crate::{
-    error::{StepError, StepResult},
-    protocol::{self, Protocols},
-};
+use crate::error::{StepError, StepResult};
 
 /// The code of a step that could not save a value. It is not retried, because the next attempt would begin the same
 /// work again.
@@ -38,7 +35,6 @@ struct NewestProgress {
 
 pub(crate) struct Saver {
     nodes: NodeSender,
-    protocols: Arc<Protocols>,
     pub(crate) run: RunKey,
     entry: u32,
     fence: u64,
@@ -55,14 +51,12 @@ pub(crate) struct Saver {
 impl Saver {
     pub(super) fn new(
         nodes: NodeSender,
-        protocols: Arc<Protocols>,
         run: RunKey,
         grant: &v1::Grant,
         newest: Option<Bytes>,
     ) -> Self {
         Self {
             nodes,
-            protocols,
             run,
             entry: grant.entry,
             fence: grant.fence,
@@ -126,28 +120,6 @@ impl Saver {
         self.nodes.send(self.run.partition, message);
     }
 
-    /// Fails if the cluster cannot save values yet.
-    pub(crate) fn verify_support(&self) -> StepResult<()> {
-        if self.protocols.of(self.run.partition) >= protocol::SAVES_VALUES {
-            return Ok(());
-        }
-        Err(StepError::retryable(
-            "the cluster cannot save values of steps before all of its nodes run a release that supports this; upgrade them \
-             (`holdfast cluster status` shows their releases)",
-        ))
-    }
-
-    /// Fails if the cluster has no streams yet.
-    pub(crate) fn verify_streams(&self) -> StepResult<()> {
-        if self.protocols.of(self.run.partition) >= protocol::REQUESTS_AND_STREAMS {
-            return Ok(());
-        }
-        Err(StepError::retryable(
-            "steps cannot emit to streams before all nodes of the cluster run release 0.3.0 or a newer one; upgrade them \
-             (`holdfast cluster status` shows their releases)",
-        ))
-    }
-
     /// Returns the answer of the node to a batch. Call it for one batch after the other.
     pub(super) async fn send_batch(
         &self,
@@ -171,8 +143,6 @@ impl Saver {
 
     /// Returns once the cluster has committed the value. `encoded` is what the codec has made of it, if there is one.
     pub(crate) async fn save(&self, value: Bytes, encoded: Option<Bytes>) -> StepResult<()> {
-        self.verify_support()
-            .map_err(|unsupported| StepError::terminal(NOT_SAVED, unsupported.to_string()))?;
         let mut count = self.count.lock().await;
         *count += 1;
         let save = v1::Save {

@@ -552,7 +552,6 @@ impl PartitionStream {
         let replayer = Replayer {
             registry: Arc::clone(&self.registry),
             payloads: self.caller.payloads().clone(),
-            protocol: executor.protocol(partition),
             warn: Box::new(move |advance| {
                 let message = StreamMessage::Advance(advance);
                 warnings.send_to_node(partition, ToNode::Message(message));

@@ -12,7 +12,7 @@ use futures::FutureExt;
 use holdfast_proto::v1;
 
 use super::{Worker, driver::Driver, registry::Registry, undecodable};
-use crate::{Fail, cx::WorkflowState, protocol};
+use crate::{Fail, cx::WorkflowState};
 
 /// A function that takes longer blocks its thread, because a replay waits for nothing.
 const REPLAYED_WITHIN: Duration = Duration::from_secs(10);
@@ -68,7 +68,6 @@ impl Registry {
             let find_step_body =
                 Box::new(move |step: &str, input| steps.get(step).map(|create| create(input)));
             let state = WorkflowState::new(drive.run.clone(), queue, find_step_body);
-            state.set_protocol(*protocol::SUPPORTED.end());
             let state = Rc::new(state);
             let function = call(Rc::clone(&state), drive.input.clone());
             let returned = Rc::new(Cell::new(None));

@@ -106,7 +106,7 @@ async fn intents<F: IntoFuture + 'static>(operation: fn(&Cx) -> F) -> String {
         .step(PAY, async |_, ()| Ok(()));
     let first_advance = async {
         let mut stream = node.attached().await;
-        stream.welcome_with_protocol(1, stream.hello.protocol_max);
+        stream.welcome(1);
         stream.send(wire::to_worker::Message::Drive(wire::Drive {
             run: "order-1".to_owned(),
             fence: 1,

@@ -316,14 +316,10 @@ impl WorkStream {
     }
 
     pub fn welcome(&self, session: u64) {
-        self.welcome_with_protocol(session, 1);
-    }
-
-    pub fn welcome_with_protocol(&self, session: u64, protocol: u32) {
         let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap();
         self.send(To::Welcome(wire::Welcome {
             session,
-            protocol,
+            protocol: self.hello.protocol_max,
             beat_ms: 50,
             term_ms: ms(TERM),
             stop_margin_ms: ms(MARGIN),

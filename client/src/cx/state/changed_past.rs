@@ -6,32 +6,26 @@ use holdfast_proto::v1;
 use serde_json::Value;
 
 use super::Inner;
-use crate::{
-    journal::{self, Divergence, OperationKey, Shown},
-    protocol,
-};
+use crate::journal::{self, Divergence, OperationKey, Shown};
 
 const OUTCOME_ADVICE: &str = "the code decides an old request differently; apply new rules with a new version and `holdfast deploy move --at-fold`, or use `holdfast deploy move --accept outcomes`";
 const VALUE_ADVICE: &str =
     "if the state differs too, move with `--at-fold`, and otherwise use `--accept values`";
 
-/// What the node lets the code change. The fields without a comment are those of `v1::Drive`.
+/// What the node lets the code change. The fields are those of `v1::Drive`.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct PastRules {
     pub(super) guards_state: bool,
     compares_values: bool,
     outcomes_accepted_below: u32,
-    /// Older nodes cannot accept a changed outcome. A run that has continued with one would have no way on.
-    only_warns: bool,
 }
 
 impl PastRules {
-    pub(super) fn new(drive: &v1::Drive, protocol: u32) -> Self {
+    pub(super) fn new(drive: &v1::Drive) -> Self {
         Self {
             guards_state: drive.guards_state,
             compares_values: drive.compares_values,
             outcomes_accepted_below: drive.outcomes_accepted_below,
-            only_warns: drive.fence != 0 && protocol < protocol::ENTITIES,
         }
     }
 }
@@ -69,14 +63,6 @@ impl Inner {
                     let got = format!("{} with a different value", operation());
                     difference(got, VALUE_ADVICE)
                 })
-            });
-        } else if rules.only_warns {
-            self.findings.warn(v1::Warning {
-                left_out: "outcome of an old request".to_owned(),
-                reason: format!(
-                    "the journal has {}, which the code now decides differently",
-                    describe(recorded)
-                ),
             });
         } else if entry >= rules.outcomes_accepted_below {
             self.findings

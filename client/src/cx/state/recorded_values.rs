@@ -12,7 +12,7 @@ use crate::{
     codec,
     digest::{self, Encoded},
     journal::{self, Digests, OperationKey},
-    names, notice, protocol,
+    names, notice,
 };
 
 #[derive(Default)]
@@ -139,12 +139,6 @@ impl WorkflowState {
     }
 
     fn count_attribute(&self, name: &str) -> Result<(), String> {
-        if !names::is_valid_name(name) && self.protocol() < protocol::ACCEPTS_WIDE_NAMES {
-            return Err(format!(
-                "until all nodes are upgraded, {}",
-                names::NAME_RULE
-            ));
-        }
         let attributes = &mut self.inner.borrow_mut().labels.attributes;
         if attributes.len() >= ATTRIBUTES_MAX && !attributes.contains(name) {
             return Err(attribute::too_many());

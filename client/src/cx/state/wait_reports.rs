@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, task::Waker};
 use holdfast_proto::v1;
 
 use super::{WaitKind, WorkflowState};
-use crate::{error, notice, protocol};
+use crate::{error, notice};
 
 #[derive(Default)]
 pub(super) struct WaitReports {
@@ -71,9 +71,6 @@ impl WorkflowState {
 
     /// The receives from the journal that still wait. The node may know them by the names of other code.
     pub(crate) fn replayed_receives(&self) -> Vec<v1::ReplayedReceive> {
-        if self.protocol() < protocol::ENTITIES {
-            return Vec::new();
-        }
         let inner = &mut *self.inner.borrow_mut();
         let receives = &mut inner.wait_reports.replayed_receives;
         receives.retain(|receive| inner.operations.is_unread_wait(receive.entry));

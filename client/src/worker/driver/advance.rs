@@ -8,7 +8,7 @@ use prost::Message;
 use super::{Driver, Failure, handed_back, output_of, replay::with_explanation};
 use crate::{
     journal::{self, EventBatch, PATCHED},
-    notice, protocol,
+    notice,
 };
 
 /// The number of intents in one Advance. The others go into the next one.
@@ -93,7 +93,6 @@ impl Driver {
         failure: Option<Failure>,
     ) -> v1::Advance {
         let (diverged, panicked) = Self::report_failure(failure);
-        let upgrades = self.state.upgrades_at_fold();
         let has_had_effect = self
             .state
             .inner
@@ -111,17 +110,13 @@ impl Driver {
             diverged,
             panicked,
             has_had_effect,
-            protocol: if upgrades {
-                protocol::ENTITIES
-            } else {
-                needed_protocol(&intents, &unreadable)
-            },
+            protocol: 0, // every worker can replay every journal
             warnings: self.warnings_of(&intents),
             intents,
             unreadable,
             more: self.must_report,
             receives: self.state.replayed_receives(),
-            upgrades,
+            upgrades: self.state.upgrades_at_fold(),
         }
     }
 
@@ -148,9 +143,6 @@ impl Driver {
     /// The warnings about views, attributes and operations that are left out. Since they follow from the intents, a replay
     /// does not repeat them. Those about what the code changes in the past of the run follow once.
     pub(super) fn warnings_of(&self, intents: &[v1::Intent]) -> Vec<v1::Warning> {
-        if self.state.protocol() < protocol::REPORTS_WARNINGS {
-            return Vec::new();
-        }
         let lost = self.state.lost_to_cancel(intents).into_iter();
         let lost = lost.map(|left_out| v1::Warning {
             left_out,
@@ -331,60 +323,4 @@ fn defer_large_commit(results: &[v1::StepResult], intents: &mut Vec<v1::Intent>)
     let is_alone = results.is_empty() && others.is_empty();
     let result_bytes: usize = results.iter().map(Message::encoded_len).sum();
     !is_alone && bytes + result_bytes > RESULT_BYTES_MAX && intents.pop().is_some()
-}
-
-/// The protocol that a worker needs to replay what an Advance adds to the journal. 0 stands for the first version.
-///
-/// An Advance waits until the whole cluster supports its protocol.
-fn needed_protocol(intents: &[v1::Intent], unreadable: &[v1::Unreadable]) -> u32 {
-    use intent::Kind;
-    let composes = |intent: &v1::Intent| {
-        matches!(
-            intent.kind,
-            Some(
-                Kind::Child(_) | Kind::Map(_) | Kind::Withdraw(_) | Kind::UndoTo(_) | Kind::Fold(_)
-            )
-        )
-    };
-    let is_newest = |intent| journal::withdraws_dropped(intent) || has_newest_options(intent);
-    let talks = |intent: &v1::Intent| {
-        matches!(
-            intent.kind,
-            Some(Kind::Receive(_) | Kind::Reply(_) | Kind::Emit(_))
-        )
-    };
-    let needs_entities = |intent: &v1::Intent| match &intent.kind {
-        Some(Kind::Step(step)) => {
-            step.movable || step.request.is_some() || !step.key_name.is_empty()
-        }
-        kind => matches!(kind, Some(Kind::Handle(_) | Kind::Commit(_))),
-    };
-    if intents.iter().any(needs_entities) {
-        protocol::ENTITIES
-    } else if intents.iter().any(talks) {
-        protocol::REQUESTS_AND_STREAMS
-    } else if intents.iter().any(is_newest) {
-        protocol::WITHDRAWS_DROPPED
-    } else if intents.iter().any(composes) {
-        protocol::COMPOSES_OPERATIONS
-    } else if unreadable.is_empty() {
-        0
-    } else {
-        protocol::TOLERATES_BAD_VALUES // a wait that is opened again has two outcomes
-    }
-}
-
-/// Whether an operation has options that older nodes would ignore.
-fn has_newest_options(intent: &v1::Intent) -> bool {
-    use intent::Kind;
-    let is_exact = |step: &v1::StepIntent| step.retry.is_some_and(|retry| retry.without_jitter);
-    match &intent.kind {
-        Some(Kind::Step(step)) => is_exact(step),
-        Some(Kind::Map(map)) => {
-            map.step.as_ref().is_some_and(is_exact) || map.enough.or(map.tolerated).is_some()
-        }
-        Some(Kind::Child(child)) => child.timeout_ms > 0,
-        Some(Kind::Wait(wait)) => wait.fallible,
-        _ => false,
-    }
 }

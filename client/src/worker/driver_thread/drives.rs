@@ -56,7 +56,6 @@ impl DriverThread {
         if let Some(recovering) = recovering {
             driver.take_over(*recovering);
         }
-        driver.set_protocol(self.shared.protocols.of(partition));
         driver.leave(*self.shared.left_steps.lock());
         driver.share_slots(&self.shared.free_slots);
         driver.is_traced = self.shared.spans.is_some();

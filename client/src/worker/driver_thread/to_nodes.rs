@@ -5,13 +5,10 @@ use std::sync::Arc;
 use holdfast_proto::v1::{self, from_worker::Message};
 
 use super::DriverThread;
-use crate::{
-    notice,
-    worker::{
-        driver::DriverState,
-        messages::{RunKey, ToNode},
-        stream_message::StreamMessage,
-    },
+use crate::worker::{
+    driver::DriverState,
+    messages::{RunKey, ToNode},
+    stream_message::StreamMessage,
 };
 
 impl DriverThread {
@@ -36,20 +33,10 @@ impl DriverThread {
         self.shared.send(key.partition, Message::Return(returned));
     }
 
-    pub(super) fn send_advance(&mut self, key: &RunKey, advance: Option<Arc<v1::Advance>>) {
-        let Some(advance) = advance else {
-            return;
-        };
-        if advance.protocol > self.shared.protocols.of(key.partition) {
-            if self.outdated.is_due("") {
-                notice::warning(&format!(
-                    "run {} waits, because some nodes of the cluster have an older release, which does not support what it requests",
-                    key.run
-                ));
-            }
-            return; // `resend` sends it after the worker has attached with a newer protocol
+    pub(super) fn send_advance(&self, key: &RunKey, advance: Option<Arc<v1::Advance>>) {
+        if let Some(advance) = advance {
+            self.encode_and_send(key, advance);
         }
-        self.encode_and_send(key, advance);
     }
 
     pub(super) fn encode_and_send(&self, key: &RunKey, mut advance: Arc<v1::Advance>) {
@@ -66,11 +53,9 @@ impl DriverThread {
     }
 
     pub(super) fn resend(&self, partition: u32) {
-        let protocol = self.shared.protocols.of(partition);
         for (key, driver) in &self.driven {
             if key.partition == partition
                 && let Some(mut advance) = driver.unanswered()
-                && advance.protocol <= protocol
             {
                 advance.free_slots = 0; // other steps may use them by now
                 self.encode_and_send(key, Arc::new(advance));

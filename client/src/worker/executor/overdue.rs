@@ -1,8 +1,8 @@
 //! Attempts that are *overdue*: they go on after their timeout, because nothing can stop a thread or a promise.
 //!
 //! An overdue attempt keeps its lease, so that no retry begins beside it. After a minute it is *stuck*, and only the end
-//! of the process can end it. If the nodes are too old for this, or if the program prefers an overlap to an exit, the
-//! lease ends 5 seconds after the timeout instead.
+//! of the process can end it. If the program prefers an overlap to an exit, the lease ends 5 seconds after the timeout
+//! instead.
 
 use std::{sync::atomic::Ordering, time::Duration};
 
@@ -10,7 +10,7 @@ use holdfast_proto::v1;
 use tokio::time::{Instant, sleep};
 
 use super::{ActiveAttempt, Executor, timeout_of};
-use crate::{protocol, worker::messages::ToNode};
+use crate::worker::messages::ToNode;
 
 /// Checks are counted instead of time, so that an attempt is not blamed for a process that was frozen.
 pub(in crate::worker) const CHECK_EVERY: Duration = Duration::from_millis(500);
@@ -84,18 +84,17 @@ impl Executor {
     }
 
     /// The timeout of an attempt that begins now.
-    pub(super) fn timeout(&self, partition: u32, grant: &v1::Grant) -> Option<Timeout> {
+    pub(super) fn timeout(&self, grant: &v1::Grant) -> Option<Timeout> {
         Some(Timeout {
             at: Instant::now().checked_add(timeout_of(grant)?)?,
-            keeps_lease: self.0.keeps_overdue_leases.load(Ordering::Relaxed)
-                && self.protocol(partition) >= protocol::KEEPS_OVERDUE_LEASES,
+            keeps_lease: self.0.keeps_overdue_leases.load(Ordering::Relaxed),
             checks: 0,
         })
     }
 
     /// Keeps or ends the leases of the overdue attempts, and describes those with news. Call this every `CHECK_EVERY`.
     pub(in crate::worker) fn check_overdue(&self, partition: u32) -> Vec<(String, Overdue)> {
-        let (now, protocol) = (Instant::now(), self.protocol(partition));
+        let now = Instant::now();
         let mut news = Vec::new();
         for (&(in_partition, fence), attempt) in &mut *self.0.attempts.lock() {
             let is_watched = in_partition == partition && attempt.is_working();
@@ -113,7 +112,7 @@ impl Executor {
                     ..v1::Progress::default()
                 };
                 self.send_to_node(partition, ToNode::Progress(heartbeat));
-            } else if timeout.has_ended_lease() && protocol >= protocol::KEEPS_OVERDUE_LEASES {
+            } else if timeout.has_ended_lease() {
                 let message = v1::from_worker::Message::Abandon(v1::Abandon { fence });
                 self.send_to_node(partition, ToNode::Message(message.into()));
             }

@@ -338,15 +338,6 @@ async fn an_error_text_as_long_as_a_page_is_cut() {
 async fn a_step_whose_output_cannot_be_recorded_is_left_to_a_person() {
     let mut bench = Bench::new();
     let share = |_: StepCx| std::future::ready(cx::encode_output(&Some(f64::NAN)));
-    bench.start(grant(9), share);
-    assert_eq!(
-        bench.outcome().await,
-        Kind::Done("null".into()),
-        "older nodes cannot leave a step to a person"
-    );
-    bench
-        .executor
-        .set_protocol(1, protocol::TOLERATES_BAD_VALUES);
     bench.start(grant(10), share);
     let doubt = unsure_text(bench.outcome().await);
     assert!(doubt.contains("NaN"), "{doubt}");
@@ -362,16 +353,6 @@ fn output_of(bytes: usize) -> impl Fn(StepCx) -> std::future::Ready<StepResult<B
 async fn a_step_whose_output_is_too_large_is_left_to_a_person() {
     let mut bench = Bench::new();
     let size = digest::VALUE_BYTES_MAX + 1;
-    bench.start(grant(9), output_of(size));
-    let failed = bench.outcome().await;
-    let code = terminal_code(&failed);
-    assert_eq!(
-        code, "OUTPUT_TOO_LARGE",
-        "older nodes cannot leave a step to a person"
-    );
-
-    let newest = protocol::ACCEPTS_LARGE_VALUES;
-    bench.executor.set_protocol(1, newest);
     bench.start(grant(10), output_of(size));
     assert!(matches!(bench.outcome().await, Kind::Done(_)));
     let too_large = digest::LARGE_VALUE_BYTES_MAX + 1;
@@ -384,11 +365,9 @@ async fn a_step_whose_output_is_too_large_is_left_to_a_person() {
 #[tokio::test]
 async fn an_output_that_the_codec_makes_too_large_is_left_to_a_person() {
     let mut bench = Bench::with(Payloads::with_codec(Inverted(1)));
-    let tolerant = protocol::TOLERATES_BAD_VALUES;
-    bench.executor.set_protocol(1, tolerant);
-    bench.start(grant(9), output_of(digest::VALUE_BYTES_MAX - 2));
+    bench.start(grant(9), output_of(digest::LARGE_VALUE_BYTES_MAX - 2));
     assert!(matches!(bench.outcome().await, Kind::Done(_)));
-    bench.start(grant(10), output_of(digest::VALUE_BYTES_MAX));
+    bench.start(grant(10), output_of(digest::LARGE_VALUE_BYTES_MAX));
     let doubt = unsure_text(bench.outcome().await);
     assert!(doubt.contains("after the codec"), "{doubt}");
     bench.start(grant(11), async |cx| {
@@ -411,8 +390,6 @@ async fn a_step_is_left_to_a_person_if_its_output_makes_the_codec_panic() {
         }
     }
     let mut bench = Bench::with(Payloads::with_codec(ForShortTexts));
-    let tolerant = protocol::TOLERATES_BAD_VALUES;
-    bench.executor.set_protocol(1, tolerant);
     bench.start(grant(9), output_of(100));
     let doubt = unsure_text(bench.outcome().await);
     assert!(doubt.contains("too long for this key"), "{doubt}");

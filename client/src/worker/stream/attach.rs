@@ -23,7 +23,7 @@ use super::{
 use crate::{
     call::{self, Caller},
     error::ClientError,
-    notice, protocol,
+    notice,
     worker::{
         intake::RUNS_MAX,
         messages::ToDriver,
@@ -104,7 +104,7 @@ impl PartitionStream {
                 let streams = (out, replies);
                 let mut stream = OpenStream::new(&welcome, streams, hello_sent_at, credit);
                 stream.is_direct &= route.is_direct() || self.caller.is_advertised(address);
-                self.begin_intake(&mut stream, welcome.protocol);
+                self.begin_intake(&mut stream);
                 self.start_session(&welcome, &stream);
                 Ok(Attached::Open(Box::new(stream)))
             }
@@ -125,7 +125,6 @@ impl PartitionStream {
             forwarding: Some(v1::Forwarding { except_to }),
             partition: self.partition,
             session: self.session,
-            protocol_max: *protocol::SUPPORTED.end(),
             runs: self.held_runs.list(),
             held_steps: self.executor.held_steps(self.partition),
             accepts_parts: true,
@@ -159,10 +158,6 @@ impl PartitionStream {
         self.registry.note_attached(self.partition);
         self.session = welcome.session;
         self.replays = IncompleteReplays::default(); // another node may use the same numbers
-        let protocol = welcome.protocol.max(protocol::FIRST);
-        self.executor.set_protocol(self.partition, protocol);
-        self.drivers
-            .send(ToDriver::Protocol(self.partition, protocol));
         self.drivers.send(ToDriver::Resend(self.partition));
         self.renew_leases(stream);
     }

@@ -4,10 +4,7 @@ use holdfast_proto::v1;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
 use super::{PartitionStream, open_stream::OpenStream};
-use crate::{
-    protocol,
-    worker::{intake::TICK, memory},
-};
+use crate::worker::{intake::TICK, memory};
 
 pub(super) fn ticks() -> Interval {
     let mut ticks = tokio::time::interval(TICK);
@@ -16,10 +13,8 @@ pub(super) fn ticks() -> Interval {
 }
 
 impl PartitionStream {
-    /// An older node gets a fixed credit. It loses the credit of a run that is cancelled before it is sent, so a small
-    /// one could run out for good.
-    pub(super) fn begin_intake(&self, stream: &mut OpenStream, protocol: u32) {
-        if self.registry.fixed_credit.is_none() && protocol >= protocol::CORRECTS_CREDIT {
+    pub(super) fn begin_intake(&self, stream: &mut OpenStream) {
+        if self.registry.fixed_credit.is_none() {
             stream.is_gradual = true;
             stream.credit.drives = 0;
             self.intake.lock().open(self.partition);

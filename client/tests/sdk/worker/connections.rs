@@ -15,7 +15,7 @@ use super::*;
 fn welcome_with_short_leases(stream: &WorkStream) {
     stream.send(To::Welcome(wire::Welcome {
         session: 3,
-        protocol: 1,
+        protocol: stream.hello.protocol_max,
         beat_ms: 50,
         term_ms: 400,
         stop_margin_ms: 100,
@@ -57,7 +57,7 @@ async fn a_step_is_stopped_before_its_lease_ends_if_no_node_can_be_reached() {
 fn welcome_with_parts(stream: &WorkStream) {
     stream.send(To::Welcome(wire::Welcome {
         session: 3,
-        protocol: 3,
+        protocol: stream.hello.protocol_max,
         beat_ms: 50,
         term_ms: 5_000,
         stop_margin_ms: 1_000,

@@ -1,7 +1,6 @@
 //! A worker that is connected to a scripted node.
 
 mod blocked_threads;
-mod children;
 mod connections;
 mod failures;
 mod replays;

@@ -24,7 +24,7 @@ async fn a_worker_names_the_runs_that_its_code_does_not_fit_and_executes_nothing
     let client = node.client().await;
     let running = RunningWorker::start(worker(&client, async |_, n| Ok(n)));
     let mut stream = node.attached().await;
-    stream.welcome_with_protocol(3, 3);
+    stream.welcome(3);
     stream.send(To::Drive(drive("order-1", 5)));
     let advance = stream.advance().await;
     stream.answer_advance(&advance, AdvanceOutcome::StaleFence, vec![]);

@@ -293,16 +293,11 @@ async fn a_journal_is_not_replayed_without_a_part_that_cannot_be_decoded() {
 }
 
 #[tokio::test]
-async fn a_worker_gives_its_credit_gradually_only_to_a_node_that_can_correct_it() {
+async fn a_worker_gives_its_credit_gradually() {
     let mut node = Node::start().await;
     let running = RunningWorker::start(worker(&node.client().await, async |_, n| Ok(n)));
-    let older = node.attached().await;
-    older.welcome_with_protocol(3, 6);
-    heartbeats(&older, 1).await;
-    assert_eq!(older.credit.lock().drives, 2_048);
-    drop(older);
     let stream = node.attached().await;
-    stream.welcome_with_protocol(3, 7);
+    stream.welcome(3);
     let corrected = async {
         while stream.credit.lock().unused_drives.is_none() {
             heartbeats(&stream, 1).await;

@@ -34,7 +34,7 @@ async fn a_value_is_sent_again_unchanged_until_the_cluster_has_saved_it() {
     let client = node.client().await;
     let running = RunningWorker::start(worker(&client, render));
     let mut stream = node.attached().await;
-    stream.welcome_with_protocol(3, 3);
+    stream.welcome(3);
     stream.send(execute("charge", 9, 1));
     let first = next_save(&mut stream).await;
     assert_eq!((first.fence, first.number), (9, 1));
@@ -44,7 +44,7 @@ async fn a_value_is_sent_again_unchanged_until_the_cluster_has_saved_it() {
     drop(stream);
 
     let mut stream = node.attached().await;
-    stream.welcome_with_protocol(3, 3);
+    stream.welcome(3);
     assert_eq!(next_save(&mut stream).await, first);
     answer_save(&stream, &first, wire::SaveOutcome::Saved);
     let report = stream.report().await;
@@ -68,7 +68,7 @@ async fn an_attempt_that_was_replaced_is_stopped_when_it_saves_a_value() {
         }
     }));
     let mut stream = node.attached().await;
-    stream.welcome_with_protocol(3, 3);
+    stream.welcome(3);
     stream.send(execute("charge", 9, 1));
     let save = next_save(&mut stream).await;
     answer_save(&stream, &save, wire::SaveOutcome::Stale);

@@ -1,4 +1,4 @@
-//! Batches that steps emit, and replies of functions: over lost connections, with old nodes, and with a codec.
+//! Batches that steps emit, and replies of functions: over lost connections, and with a codec.
 
 use std::sync::atomic::AtomicU32;
 
@@ -16,12 +16,6 @@ async fn count(cx: StepCx, n: u32) -> StepResult<u32> {
         cx.emit(NUMBERS, number).await?;
     }
     Ok(n)
-}
-
-async fn attach(node: &mut Node, protocol: u32) -> WorkStream {
-    let stream = node.attached().await;
-    stream.welcome_with_protocol(3, protocol);
-    stream
 }
 
 async fn next_batch(stream: &mut WorkStream) -> wire::Emit {
@@ -52,7 +46,7 @@ async fn last_outcome(running: RunningWorker, mut stream: WorkStream) -> StepOut
 async fn one_batch_is_in_flight_and_is_sent_again_until_it_is_stored_before_the_result() {
     let mut node = Node::start().await;
     let running = RunningWorker::start(worker(&node.client().await, count));
-    let mut stream = attach(&mut node, 6).await;
+    let mut stream = node.welcomed(3).await;
     stream.send(execute("charge", 9, 1));
     let first = next_batch(&mut stream).await;
     assert_eq!((first.fence, first.number), (9, 1));
@@ -61,7 +55,7 @@ async fn one_batch_is_in_flight_and_is_sent_again_until_it_is_stored_before_the_
     assert_eq!(next_batch(&mut stream).await, first);
     drop(stream);
 
-    let mut stream = attach(&mut node, 6).await;
+    let mut stream = node.welcomed(3).await;
     assert_eq!(next_batch(&mut stream).await, first);
     answer_batch(&stream, &first, SaveOutcome::Saved);
     let second = next_batch(&mut stream).await;
@@ -81,13 +75,13 @@ async fn the_last_batch_of_a_step_comes_before_its_late_result_if_the_session_en
         Ok(7)
     };
     let running = RunningWorker::start(worker(&node.client().await, last_word));
-    let mut ended = attach(&mut node, 6).await;
+    let mut ended = node.welcomed(3).await;
     ended.send(execute("charge", 9, 1));
     let batch = next_batch(&mut ended).await;
     heartbeats(&ended, 2).await;
     ended.send(To::SessionEnded(wire::SessionEnded::default()));
 
-    let mut stream = attach(&mut node, 6).await;
+    let mut stream = node.welcomed(3).await;
     assert_eq!(next_batch(&mut stream).await, batch);
     answer_batch(&stream, &batch, SaveOutcome::Saved);
     assert_eq!(last_outcome(running, stream).await, done("7"));
@@ -105,7 +99,7 @@ async fn a_step_waits_while_a_megabyte_is_unsent_and_sends_nothing_after_its_lea
     };
     let worker = worker(&node.client().await, flood).app(Arc::clone(&emitted));
     let running = RunningWorker::start(worker);
-    let mut stream = attach(&mut node, 6).await;
+    let mut stream = node.welcomed(3).await;
     stream.send(execute("charge", 9, 1));
     let first = next_batch(&mut stream).await;
     while emitted.load(Ordering::Relaxed) < 12 {
@@ -115,18 +109,6 @@ async fn a_step_waits_while_a_megabyte_is_unsent_and_sends_nothing_after_its_lea
     assert_eq!(emitted.load(Ordering::Relaxed), 12, "one in flight, and 11");
     answer_batch(&stream, &first, SaveOutcome::Stale);
     assert_eq!(last_outcome(running, stream).await, stopped());
-}
-
-#[tokio::test]
-async fn a_step_that_emits_to_an_older_cluster_is_retried_with_an_explanation() {
-    let mut node = Node::start().await;
-    let running = RunningWorker::start(worker(&node.client().await, count));
-    let stream = attach(&mut node, 5).await;
-    stream.send(execute("charge", 9, 1));
-    let StepOutcome::Retryable(error) = last_outcome(running, stream).await else {
-        panic!("the step is not retried");
-    };
-    assert!(error.message.contains("release 0.3.0"), "{error:?}");
 }
 
 const ECHO: Request<String, String> = Request::new("echo");
@@ -152,9 +134,9 @@ async fn a_receive_waits_until_the_cluster_knows_requests() {
     assert_eq!(stream.returned().await.steps.len(), 1, "and no Advance");
     drop(stream);
 
-    let mut stream = attach(&mut node, 6).await;
+    let mut stream = node.welcomed(3).await;
     let advance = stream.advance().await;
-    assert_eq!((advance.protocol, advance.intents.len()), (6, 1));
+    assert_eq!(advance.intents.len(), 1);
     stream.answer_advance(&advance, AdvanceOutcome::Suspended, vec![]);
     tokio::join!(running.end(), answer_until_goodbye(stream));
 }
@@ -194,7 +176,7 @@ async fn a_codec_encodes_replies_and_whole_batches_and_what_it_makes_too_large_i
     let client = client.codec(Inverted).connect().await.unwrap();
     let worker = Worker::new(&client, "shop").workflow(ORDER, echo);
     let running = RunningWorker::start(worker.step(CHARGE, async |cx, _| count(cx, 1).await));
-    let mut stream = attach(&mut node, 6).await;
+    let mut stream = node.welcomed(3).await;
     stream.send(To::Drive(drive("order-1", 4)));
     let first = stream.advance().await;
     let second = deliver(&mut stream, &first, "a secret").await;

@@ -90,7 +90,7 @@ async fn a_worker_that_gets_texts_in_place_of_numbers() {
     let worker = worker(&client, async |_, n| Ok(n)).workflow(PAYMENT, payment);
     let running = RunningWorker::start(worker);
     let mut stream = node.attached().await;
-    stream.welcome_with_protocol(3, 3);
+    stream.welcome(3);
 
     stream.send(To::Drive(wire::Drive {
         input: text().into(),

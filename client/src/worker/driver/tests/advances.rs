@@ -1,7 +1,7 @@
 //! Advances and their answers: grants, results, and messages that are lost or repeated.
 
 use super::*;
-use crate::{protocol, worker::driver::advance::INTENTS_MAX};
+use crate::worker::driver::advance::INTENTS_MAX;
 
 #[test]
 fn no_step_starts_before_the_node_has_granted_it() {
@@ -254,7 +254,7 @@ fn a_refused_advance_becomes_a_panic_with_the_same_number_and_keeps_its_results(
     assert!(
         matches!(
             &kinds[..],
-            [Some(StepOutcome::Done(_)), Some(StepOutcome::Retryable(_))]
+            [Some(StepOutcome::Done(_)), Some(StepOutcome::Throttled(_))]
         ),
         "{kinds:?}"
     );
@@ -293,7 +293,6 @@ fn a_refused_advance_is_first_sent_again_without_its_views_and_attributes() {
         Ok(cx.step(A, 1).await?)
     };
     let mut driver = driver_of(labels);
-    driver.set_protocol(protocol::REPORTS_WARNINGS);
     let first = start(&mut driver);
     assert!(first.warnings.is_empty());
     let again = sent(driver.handle_advanced(v1::Advanced {

@@ -3,7 +3,6 @@
 use std::cell::RefCell;
 
 use super::*;
-use crate::protocol;
 
 #[test]
 fn a_cancellation_ends_each_await_that_follows() {
@@ -47,7 +46,6 @@ fn a_step_that_the_function_requests_after_a_cancellation_is_named_in_a_warning(
     };
     let suspended = || {
         let mut driver = driver_of(tells_afterwards);
-        driver.set_protocol(protocol::REPORTS_WARNINGS);
         let first = start(&mut driver);
         (driver, first)
     };

@@ -1,7 +1,7 @@
 //! Child runs: what a driver requests, and how it replays their results.
 
 use super::*;
-use crate::{names::Workflow, protocol};
+use crate::names::Workflow;
 
 const SHIP: Workflow<u32, u32> = Workflow::new("ship");
 
@@ -28,7 +28,6 @@ fn each_child_has_an_id_and_its_output_is_replayed() {
         requested(&first),
         ["child child.ship#0", "child child.ship#1"]
     );
-    assert_eq!(first.protocol, protocol::COMPOSES_OPERATIONS);
     let children = [0, 1].map(|nth| requested_child(&first, nth));
     assert!(!children[0].traceparent.is_empty(), "its span has a parent");
     let ids = children.map(|child| child.run_id);
@@ -129,18 +128,13 @@ fn a_child_whose_id_an_earlier_release_has_refused_is_refused_in_every_replay() 
             .await
             .is_ok())
     };
-    let driver = |protocol| {
-        let driver = driver_of(named);
-        driver.state.set_protocol(protocol);
-        driver
-    };
-    let new = start(&mut driver(crate::protocol::ACCEPTS_WIDE_NAMES));
+    let new = start(&mut driver_of(named));
     assert_eq!(requested_child(&new, 0).run_id, "K\u{f6}ln 7");
-    let mut old = start(&mut driver(crate::protocol::COMPOSES_OPERATIONS));
-    assert_eq!(run_output(&old), "false");
+    let refused = async |cx: Cx| Ok(cx.child(SHIP, 1).detached().id("").await.is_ok());
+    let mut old = start(&mut driver_of(refused));
     old.intents.truncate(1);
-    let mut upgraded = driver(crate::protocol::ACCEPTS_WIDE_NAMES);
-    let replayed = sent(upgraded.drive(drive(vec![row_of(&old)], vec![])));
+    assert_eq!(requested(&old), ["record cx.refused_child#0"]);
+    let replayed = replay(named, vec![row_of(&old)]);
     assert_eq!(run_output(&replayed), "false");
 }
 

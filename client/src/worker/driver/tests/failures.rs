@@ -3,7 +3,7 @@
 use std::{cell::Cell, collections::HashMap, task::Poll};
 
 use super::*;
-use crate::{codec::tests::Inverted, notice::tests::events_of, protocol};
+use crate::{codec::tests::Inverted, notice::tests::events_of};
 
 #[test]
 fn a_function_that_panics_returns_its_grants() {
@@ -174,7 +174,6 @@ fn with_a_codec_only_the_log_names_a_part_of_a_value_that_cannot_be_recorded() {
     }
     fn check<F: AsyncFnOnce(Cx) -> Result<u32, Fail> + 'static>(function: F) {
         let mut driver = driver_with(Payloads::with_codec(Inverted(1)), function);
-        driver.set_protocol(protocol::REPORTS_WARNINGS);
         let mut report = String::new();
         let log = events_of(|| report = format!("{:?}", start(&mut driver)));
         assert_contains(&report, &["the log of the worker has it"]);

@@ -25,7 +25,7 @@ fn a_function_that_folds_begins_again_with_its_state_and_new_keys() {
     let mut driver = driver_of(count);
     let folded = folding_advance(&mut driver);
     assert_eq!(requested(&folded), ["fold fold#0"]);
-    assert_eq!((folded.results.len(), folded.protocol), (1, 3));
+    assert_eq!(folded.results.len(), 1);
     let answered = driver.handle_advanced(answer(&folded, v1::AdvanceOutcome::StaleFence));
     assert_eq!(answered.next, DriverState::Dropped);
 

@@ -1,7 +1,6 @@
 //! Maps: one operation for many items, whose outputs the function gets with the journal.
 
 use super::*;
-use crate::protocol;
 
 async fn map(cx: Cx) -> Result<Vec<u32>, Fail> {
     Ok(cx.map(A, [1, 2, 3]).max_in_flight(2).await?)
@@ -42,7 +41,6 @@ fn a_map_is_one_operation_and_its_outputs_have_the_order_of_its_items() {
     let mut driver = driver_of(map);
     let first = start(&mut driver);
     assert_eq!(requested(&first), ["map a#0"]);
-    assert_eq!(first.protocol, protocol::COMPOSES_OPERATIONS);
     let actions = driver.handle_advanced(accepted(&first, vec![grant(1, 10), grant(2, 11)]));
     assert_eq!(actions.start.len(), 2);
     driver.add_result(done(2, 11, "20"));
@@ -110,24 +108,6 @@ fn a_replay_notices_that_an_item_has_changed() {
     let diverged = divergence(&replay(other, vec![row_of(&first)]));
     assert_eq!(diverged.expected, "a map over step a");
     assert_contains(&diverged.got, &["a map over step a with a different input"]);
-}
-
-#[test]
-fn an_item_whose_large_output_an_older_node_refuses_is_left_to_a_person() {
-    let mut driver = driver_of(map);
-    let first = start(&mut driver);
-    driver.handle_advanced(accepted(&first, vec![grant(1, 10), grant(2, 11)]));
-    driver.add_result(done(1, 10, &"1".repeat(300_000)));
-    let second = next_advance(&mut driver);
-    let again = sent(driver.handle_advanced(v1::Advanced {
-        detail: "an item's output is too large".to_owned(),
-        ..answer(&second, v1::AdvanceOutcome::Refused)
-    }));
-    assert_eq!((again.number, again.panicked.is_none()), (2, true));
-    let Some(StepOutcome::Unsure(why)) = again.results[0].outcome.clone().unwrap().kind else {
-        panic!("{again:?}");
-    };
-    assert_contains(&why.message, &["the step is done", "is too large"]);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Races: who wins, what is withdrawn, and that every replay has the same result.
 
 use super::*;
-use crate::{Either, names::Workflow, protocol};
+use crate::{Either, names::Workflow};
 
 /// Starts a run, lets the node accept its first Advance, and passes these deliveries. Returns the first and the last
 /// Advance.
@@ -276,7 +276,6 @@ fn an_operation_that_is_dropped_after_a_race_is_withdrawn_once() {
     };
     assert_eq!(lost.operations, [0]);
     assert_eq!(lost.child_runs, ["order-7~ship"]);
-    assert_eq!(next.protocol, protocol::WITHDRAWS_DROPPED);
 
     let rows = [rows, vec![row_of(&next)]].concat();
     let last = drive_new_run(drops_the_other, rows);
@@ -342,13 +341,6 @@ fn an_item_of_a_map_that_has_lost_a_race_does_not_start() {
     let actions = driver.handle_advanced(accepted(&withdrawal, vec![grant(2, 11)]));
     assert!(actions.start.is_empty());
     assert_eq!(sent(actions).results, [stopped(2, 11)]);
-}
-
-#[test]
-fn only_a_cluster_that_can_store_the_end_of_a_race_gets_it() {
-    let (first, last) = race(a_or_b, vec![delivery(1, vec![json_outcome(0, "1")])]);
-    assert_eq!(first.protocol, 0);
-    assert_eq!(last.protocol, protocol::COMPOSES_OPERATIONS);
 }
 
 #[test]

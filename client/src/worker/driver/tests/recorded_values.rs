@@ -1,7 +1,6 @@
 //! Views, attributes, times and random numbers: each is recorded once, and the same in every replay.
 
 use super::*;
-use crate::protocol;
 
 #[test]
 fn a_published_value_is_recorded_once() {
@@ -87,31 +86,18 @@ fn a_value_that_is_left_out_is_reported_once_and_not_in_a_replay() {
     let labels = async |cx: Cx| {
         cx.set_attribute("coupon", "");
         cx.set_attribute("coupon", "");
-        cx.set_attribute("customer number", 7);
         cx.publish(MISNAMED, 1);
         cx.publish(STAGE, "charging".to_owned());
         Ok(cx.step(A, 1).await?)
     };
-    let first_advance = |rows, version| {
-        let mut driver = driver_of(labels);
-        driver.set_protocol(version);
-        sent(driver.drive(drive(rows, vec![])))
-    };
-    let first = first_advance(vec![], protocol::REPORTS_WARNINGS);
+    let first = start(&mut driver_of(labels));
     let left_out = first.warnings.iter().map(|w| w.left_out.as_str());
-    let expected = [
-        "attribute coupon",
-        "attribute customer number",
-        "view the stage",
-    ];
+    let expected = ["attribute coupon", "view the stage"];
     assert_eq!(left_out.collect::<Vec<_>>(), expected);
     let reason = &first.warnings[0].reason;
     assert_contains(reason, &["its text must not be empty"]);
-    let replayed = first_advance(vec![row_of(&first)], protocol::REPORTS_WARNINGS);
+    let replayed = replay(labels, vec![row_of(&first)]);
     assert!(replayed.warnings.is_empty() && replayed.diverged.is_none());
-    let to_older_node = first_advance(vec![], protocol::TOLERATES_BAD_VALUES);
-    assert_eq!(to_older_node.intents, first.intents);
-    assert!(to_older_node.warnings.is_empty());
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use holdfast_proto::HIDDEN_TOKEN;
 
 use super::*;
-use crate::{notice::tests::events_of, protocol};
+use crate::notice::tests::events_of;
 
 fn wait_intent(advance: &v1::Advance) -> &v1::WaitIntent {
     match &advance.intents[0].kind {
@@ -126,7 +126,6 @@ fn a_yes_or_no_answers_an_approval_if_the_type_of_its_signal_can_be_read_from_it
 
 async fn wait_for_number(cx: Cx) -> Result<u32, Fail> {
     const NUMBER: Signal<u32> = Signal::new("go");
-    cx.0.set_protocol(protocol::TOLERATES_BAD_VALUES);
     Ok(cx.wait(NUMBER).await?)
 }
 
@@ -138,13 +137,13 @@ fn an_unreadable_signal_is_reported_and_the_next_one_counts_also_in_a_replay() {
     let signal = |number, json| delivery(number, vec![json_outcome(0, json)]);
     let unreadable = signal(1, r#""many""#);
     let second = sent(driver.handle_news(news(vec![unreadable.clone()], vec![])));
-    assert_eq!((second.protocol, second.unreadable.len()), (2, 1));
+    assert_eq!(second.unreadable.len(), 1);
     assert_eq!(second.unreadable[0].entry, 0);
     assert!(second.panicked.is_none() && second.intents.is_empty());
     driver.handle_advanced(accepted(&second, vec![]));
     let readable = signal(2, "7");
     let third = sent(driver.handle_news(news(vec![readable.clone()], vec![])));
-    assert_eq!((run_output(&third).as_str(), third.protocol), ("7", 0));
+    assert_eq!(run_output(&third), "7");
 
     let mut rows = vec![row_of(&first), unreadable];
     let waiting = replay(wait_for_number, rows.clone());
@@ -197,7 +196,6 @@ fn the_report_about_an_unreadable_signal_does_not_repeat_a_long_payload() {
 fn a_signal_that_a_worker_cannot_decode_stops_the_run_and_stays_for_one_with_the_right_codec() {
     let wait = async |cx: Cx| Ok(cx.wait(GO).await?);
     let mut driver = driver_of(wait);
-    driver.set_protocol(protocol::TOLERATES_BAD_VALUES);
     let first = start(&mut driver);
     driver.handle_advanced(accepted(&first, vec![]));
     let encoded = delivery(1, vec![json_outcome(0, "\0secret")]);
@@ -219,13 +217,6 @@ async fn waits_again(cx: Cx) -> Result<String, Fail> {
         Ok((signal, _)) => Ok(signal),
         Err(_) => Ok(cx.wait(GO).await?),
     }
-}
-
-/// A driver of `waits_again` in a cluster that can store closed waits.
-fn waiting_driver() -> Driver {
-    let driver = driver_of(waits_again);
-    driver.set_protocol(protocol::COMPOSES_OPERATIONS);
-    driver
 }
 
 /// The failure of the step, and the Advances before and after it.
@@ -251,32 +242,34 @@ fn closed_waits(advance: &v1::Advance) -> Vec<u32> {
 
 #[test]
 fn a_wait_that_the_function_has_dropped_is_closed_once_so_that_the_next_wait_gets_the_signal() {
-    let (failed, [first, second]) = dropped_wait(&mut waiting_driver());
+    let (failed, [first, second]) = dropped_wait(&mut driver_of(waits_again));
     // In the other order, a newer signal could reach the next wait first.
     assert_eq!(requested(&second), ["race cx.drop#0", "wait go#1"]);
     assert_eq!(closed_waits(&second), [0]);
     let rows = vec![row_of(&first), failed, row_of(&second)];
-    let next = sent(waiting_driver().drive(drive(rows.clone(), vec![])));
+    let next = sent(driver_of(waits_again).drive(drive(rows.clone(), vec![])));
     assert!(next.intents.is_empty() && next.diverged.is_none());
 
     let signal = delivery(2, vec![json_outcome(3, r#""yes""#)]);
     let rows = [rows, vec![signal]].concat();
-    let last = sent(waiting_driver().drive(drive(rows, vec![])));
+    let last = sent(driver_of(waits_again).drive(drive(rows, vec![])));
     assert_eq!(requested(&last), ["complete end#0"]);
     assert_eq!(run_output(&last), r#""yes""#);
 }
 
 #[test]
 fn a_replay_closes_a_wait_that_an_earlier_release_has_left_open_and_leaves_old_signals_alone() {
-    // The first protocol cannot store closed waits.
-    let (failed, [first, second]) = dropped_wait(&mut driver_of(waits_again));
+    let (failed, [first, mut second]) = dropped_wait(&mut driver_of(waits_again));
+    // The first releases have not closed the wait, so the next one has that entry.
+    second.intents.remove(0);
+    second.intents[0].entry -= 1;
     assert_eq!(requested(&second), ["wait go#1"]);
     let rows = vec![row_of(&first), failed, row_of(&second)];
-    let next = sent(waiting_driver().drive(drive(rows.clone(), vec![])));
+    let next = sent(driver_of(waits_again).drive(drive(rows.clone(), vec![])));
     assert_eq!(closed_waits(&next), [0]);
 
     let lost = delivery(2, vec![json_outcome(0, r#""early""#)]);
     let rows = [rows, vec![lost]].concat();
-    let next = sent(waiting_driver().drive(drive(rows, vec![])));
+    let next = sent(driver_of(waits_again).drive(drive(rows, vec![])));
     assert!(next.intents.is_empty() && next.diverged.is_none());
 }

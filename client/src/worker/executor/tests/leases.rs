@@ -199,9 +199,6 @@ async fn an_attempt_that_blocks_its_thread_is_named_also_if_its_worker_shuts_dow
 #[tokio::test]
 async fn an_attempt_that_only_waits_for_its_last_batch_does_not_overrun_its_lease() {
     let mut bench = Bench::new();
-    bench
-        .executor
-        .set_protocol(1, protocol::REQUESTS_AND_STREAMS);
     bench.start(grant(9), async |cx| {
         cx.emit(crate::Stream::new("numbers"), 1).await?;
         Ok(Bytes::from_static(b"7"))

@@ -16,8 +16,7 @@ struct Late {
 }
 
 impl Late {
-    fn start(bench: Bench, protocol: u32) -> Self {
-        bench.executor.set_protocol(1, protocol);
+    fn start(bench: Bench) -> Self {
         let overruns = Arc::new(AtomicUsize::new(0));
         let counted = Arc::clone(&overruns);
         let watchdog = bench.watchdog(move |_| _ = counted.fetch_add(1, Ordering::Relaxed));
@@ -39,10 +38,10 @@ impl Late {
         }
     }
 
-    fn keeping(protocol: u32) -> Self {
+    fn keeping() -> Self {
         let bench = Bench::new();
         bench.executor.keep_overdue_leases();
-        Self::start(bench, protocol)
+        Self::start(bench)
     }
 
     fn overruns(&self) -> usize {
@@ -59,7 +58,7 @@ impl Late {
 
 #[tokio::test(start_paused = true)]
 async fn an_overdue_attempt_keeps_its_lease_for_a_minute_and_then_shuts_its_worker_down() {
-    let mut late = Late::keeping(protocol::KEEPS_OVERDUE_LEASES);
+    let mut late = Late::keeping();
     assert_eq!(late.bench.progress().await.fence, 9, "a heartbeat");
     sleep(59 * SECOND).await;
     assert!(!late.stuck.is_cancelled());
@@ -73,23 +72,15 @@ async fn an_overdue_attempt_keeps_its_lease_for_a_minute_and_then_shuts_its_work
 
 #[tokio::test(start_paused = true)]
 async fn a_worker_whose_threads_are_too_blocked_to_shut_down_ends_without_that() {
-    let late = Late::keeping(protocol::KEEPS_OVERDUE_LEASES);
+    let late = Late::keeping();
     sleep(MINUTE + 10 * SECOND).await;
     assert_eq!(late.overruns(), 1);
 }
 
 #[tokio::test(start_paused = true)]
-async fn with_older_nodes_an_overdue_attempt_overruns_its_lease_after_five_seconds() {
-    let late = Late::keeping(protocol::STARTS_WITH_COMMIT);
-    sleep(8 * SECOND).await;
-    assert_eq!(late.overruns(), 1);
-    assert!(late.bench.sent.is_empty());
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_worker_that_goes_on_gives_up_the_lease_and_the_places_five_seconds_after_the_timeout() {
     let started = tokio::time::Instant::now();
-    let mut late = Late::start(Bench::new(), protocol::KEEPS_OVERDUE_LEASES);
+    let mut late = Late::start(Bench::new());
     let given_up = v1::from_worker::Message::Abandon(v1::Abandon { fence: 9 });
     assert_eq!(late.next_message().await, given_up);
     assert_eq!(started.elapsed().as_secs(), 6);

@@ -94,7 +94,6 @@ fn retryable_text(outcome: Kind) -> String {
 #[tokio::test]
 async fn a_step_continues_once_its_value_is_saved_and_the_next_attempt_reads_it() {
     let mut bench = Bench::new();
-    bench.executor.set_protocol(1, protocol::SAVES_VALUES);
     bench.start(grant(9), render);
     let saved = bench.answer_save(v1::SaveOutcome::Saved).await;
     assert_eq!((saved.entry, saved.fence, saved.number), (3, 9, 1));
@@ -112,7 +111,6 @@ async fn a_step_continues_once_its_value_is_saved_and_the_next_attempt_reads_it(
 async fn a_codec_encodes_all_values_of_an_attempt_before_they_are_queued_for_the_node() {
     let payloads = Payloads::with_codec(Inverted(1));
     let mut bench = Bench::with(payloads.clone());
-    bench.executor.set_protocol(1, protocol::SAVES_VALUES);
     bench.start(grant(9), async |cx| {
         cx.heartbeat("secret".to_owned()).await?;
         cx.save("secret").await?;
@@ -134,7 +132,6 @@ async fn a_codec_encodes_all_values_of_an_attempt_before_they_are_queued_for_the
 #[tokio::test]
 async fn a_step_that_cannot_save_its_value_is_not_repeated() {
     let mut bench = Bench::new();
-    bench.executor.set_protocol(1, protocol::SAVES_VALUES);
     bench.start(grant(9), render);
     bench.answer_save(v1::SaveOutcome::Refused).await;
     assert_eq!(terminal_code(&bench.outcome().await), "NOT_SAVED");
@@ -154,12 +151,8 @@ async fn a_step_that_cannot_save_its_value_is_not_repeated() {
 }
 
 #[tokio::test]
-async fn a_step_begins_nothing_if_its_value_could_not_be_saved_or_cannot_be_read() {
+async fn a_step_begins_nothing_if_its_saved_value_cannot_be_read() {
     let mut bench = Bench::new();
-    bench.start(grant(9), render);
-    let reason = retryable_text(bench.outcome().await);
-    assert!(reason.contains("holdfast cluster status"), "{reason}");
-    bench.executor.set_protocol(1, protocol::SAVES_VALUES);
     let of_another_type = v1::Grant {
         saved: "7".into(),
         ..grant(10)
@@ -215,7 +208,6 @@ async fn with_a_codec_no_error_of_an_attempt_contains_a_part_of_a_value() {
         HashMap::from([("secret".into(), f64::NAN)])
     }
     let mut bench = Bench::with(Payloads::with_codec(Inverted(1)));
-    bench.executor.set_protocol(1, protocol::SAVES_VALUES);
     let of_another_type = v1::Grant {
         saved: "\"secret\"".into(),
         ..grant(9)
