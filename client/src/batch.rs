@@ -6,7 +6,7 @@
 use std::collections::HashSet;
 
 use futures::{Stream, StreamExt, stream};
-use holdfast_proto::{codes, v1};
+use holdfast_proto::v1;
 
 use crate::{
     client::{Client, RestartFrom, Run, Runs},
@@ -217,9 +217,7 @@ impl Batch {
             Change::Pause(reason) => run("pause").pause(reason).await,
             Change::Delete(reason) => run("delete").delete(reason).await,
             Change::RestartFromFailure => {
-                let run = run("restart");
-                verify_knows_failures(&run).await?;
-                status_after(run.restart_from_failure().await?).await
+                status_after(run("restart").restart_from_failure().await?).await
             }
             Change::RestartFrom(step) => {
                 status_after(run("restart").restart_from(step).await?).await
@@ -227,16 +225,6 @@ impl Batch {
             Change::RestartEarlier => status_after(run("restart").restart_earlier().await?).await,
             Change::Restart => status_after(run("restart").restart().await?).await,
         }
-    }
-}
-
-/// A node of an older release would restart the run from its beginning, and repeat all of its effects. A preview succeeds
-/// only if there is none in the cluster.
-async fn verify_knows_failures(run: &Run<serde_json::Value>) -> Result<(), ClientError> {
-    match run.preview_restart(RestartFrom::Failure).await {
-        // This batch may have restarted it before. Otherwise the restart is refused, too.
-        Err(ClientError::Refused { code, .. }) if code == codes::RUN_ENDED.id => Ok(()),
-        preview => preview.map(drop),
     }
 }
 

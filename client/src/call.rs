@@ -421,10 +421,6 @@ impl Caller {
             };
             limit.extend(started_at.elapsed());
             match failed {
-                // Nodes of an older release do not say whose limit it is.
-                CallError::Overloaded { delay, error } if self.is_for_any_node => {
-                    return Err(CallError::NodeFull { delay, error });
-                }
                 CallError::Overloaded { delay, .. } if Instant::now() + delay <= limit.until => {
                     tracing::debug!(address, ?delay, "waiting for an overloaded node");
                     wait_at_least(delay).await;
@@ -510,9 +506,6 @@ impl Caller {
         })
     }
 }
-
-/// The client adds this metadata to the error of a new call. It explains the refusal by a node that lacks the call.
-pub(crate) const CALL_NEEDS: &str = "holdfast-call-needs";
 
 /// How long a call is repeated.
 ///

@@ -198,7 +198,7 @@ impl Waits {
         let page = self.caller.call(None, self.request.clone(), send).await?;
         self.is_done = page.next_page_token.is_empty();
         self.request.page_token = page.next_page_token;
-        // A node of an older release does not know this filter, and returns the waits of all runs.
+        // For an empty ID, the node returns the waits of all runs.
         let run = self.run.as_deref();
         let is_wanted = |wait: &v1::OpenWait| run.is_none_or(|run| wait.run_id == run);
         Ok(Some(page.waits.into_iter().filter(is_wanted).collect()))

@@ -74,15 +74,9 @@ pub(super) fn classify(address: &str, status: &Status) -> CallError {
     }
     let code = code_of(status);
     if status.code() == Code::Unimplemented && code.is_none() {
-        let needs = status.metadata().get(super::CALL_NEEDS);
-        let message = match needs.and_then(|needs| needs.to_str().ok()) {
-            Some(needs) => {
-                format!("{needs}, and {address} does not know this call; upgrade all nodes")
-            }
-            None => format!(
-                "{address} does not know this call: it is the port for other nodes, or a node of an older release; the API port is 7100 by default"
-            ),
-        };
+        let message = format!(
+            "{address} does not know this call: it is the port for other nodes, or a node of an older release; the API port is 7100 by default"
+        );
         let code = "HF3002".to_owned();
         return CallError::Unusable(ClientError::Refused { code, message });
     }
@@ -212,12 +206,9 @@ fn client_error(status: &Status) -> ClientError {
     let message = status.message().to_owned();
     let code = code_of(status).unwrap_or_default();
     match (code.as_str(), status.code()) {
-        ("HF2001", _) => {
-            // Nodes of an older release name the run only in the message, which begins with "run ID".
-            let in_message = message.split_whitespace().nth(1).unwrap_or_default();
-            let run = run_named_by(status).unwrap_or_else(|| in_message.to_owned());
-            ClientError::IdConflict { run }
-        }
+        ("HF2001", _) => ClientError::IdConflict {
+            run: run_named_by(status).unwrap_or_default(),
+        },
         ("HF2012", _) => ClientError::PositionGone(message),
         ("HF3003" | "HF2005", _) => ClientError::NotFound(message),
         ("HF1001" | "HF1002" | "HF1005", _) => {

@@ -46,14 +46,6 @@ impl RunHistory {
         };
         let reply = runs_service::get(&self.caller, request).await?;
         let mut run = reply.run.unwrap_or_default();
-        // Nodes of earlier releases describe the current generation, whichever is requested.
-        let described = run.summary.as_ref().map_or(0, |summary| summary.generation);
-        if self.generation > 0 && self.generation != described {
-            let id = &self.id;
-            return Err(ClientError::NotFound(format!(
-                "only generation {described} of run {id} can be read, because the node runs an earlier release"
-            )));
-        }
         self.caller.payloads().decode_run(&mut run);
         Ok(run)
     }

@@ -273,7 +273,7 @@ impl<O> Run<O> {
     }
 
     /// Goes back to the folded state that a new start has left behind: restarts the earlier generation from its failure.
-    /// What the run has done since is neither kept nor undone. All nodes need release 0.4.0.
+    /// What the run has done since is neither kept nor undone.
     ///
     /// # Errors
     /// Returns `Refused` with the code HF2002 if the run has not ended or no state was left behind, `NotFound` if there is

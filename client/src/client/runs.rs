@@ -7,6 +7,7 @@ use holdfast_proto::{
     v1::{self, runs_client::RunsClient},
 };
 
+use super::payload::refused;
 use crate::{
     StartOverlap,
     attribute::{self, Attribute},
@@ -252,7 +253,7 @@ impl Runs {
     ///
     /// # Errors
     /// Returns `Unavailable` if no node answers: request the page again then. Returns `Refused` if a filter is invalid,
-    /// or if a node of an older release has answered that does not know it.
+    /// or if the node does not know it.
     pub async fn page(&mut self) -> Result<Option<Vec<RunSummary>>, ClientError> {
         let page = self.raw_page().await?;
         Ok(page.map(|runs| runs.into_iter().map(summary).collect()))
@@ -276,45 +277,23 @@ impl Runs {
             place.attempt(async move { RunsClient::new(channel).list(request).await })
         };
         let page = self.caller.call(None, self.request.clone(), send).await?;
-        verify_understood(self.request.filter.as_ref(), page.filter)?;
+        verify_understood(self.request.filter.as_ref(), page.filter.as_ref())?;
         self.is_done = page.next_page_token.is_empty();
         self.request.page_token = page.next_page_token;
-        let runs = page.runs.into_iter().filter(|run| self.is_wanted(run));
-        Ok(Some(runs.collect()))
-    }
-
-    /// Applies the filters that work with nodes of all releases, although older ones do not know them.
-    fn is_wanted(&self, run: &v1::RunSummary) -> bool {
-        let parent = &self.request.parent_run_id;
-        (parent.is_empty() || run.parent_run_id == *parent)
-            && self.request.filter.as_ref().is_none_or(|filter| {
-                (filter.statuses.is_empty() || filter.statuses.contains(&run.status))
-                    && run.started_unix_ms >= filter.started_after_unix_ms()
-            })
+        Ok(Some(page.runs))
     }
 }
 
 /// A node ignores the filters that it does not know, and a batch would then change too many runs.
 fn verify_understood(
     sent: Option<&v1::RunFilter>,
-    understood: Option<v1::RunFilter>,
+    understood: Option<&v1::RunFilter>,
 ) -> Result<(), ClientError> {
-    let Some(sent) = sent else {
-        return Ok(());
-    };
-    let applied = v1::RunFilter {
-        statuses: sent.statuses.clone(),
-        started_after_unix_ms: sent.started_after_unix_ms,
-        ..understood.unwrap_or_default()
-    };
-    if applied == *sent {
+    if sent == understood {
         return Ok(());
     }
-    Err(ClientError::Refused {
-        code: codes::INVALID_INPUT.id.to_owned(),
-        message: "a node of an older release has answered, which does not know a filter of this list and would select too many runs; upgrade it, or filter by status, workflow, version, attribute or parent"
-            .to_owned(),
-    })
+    let why = "the node does not know a filter of this list, and would select too many runs; upgrade it to the release of this SDK";
+    Err(refused(codes::INVALID_INPUT.id, why.to_owned()))
 }
 
 fn summary(run: v1::RunSummary) -> RunSummary {

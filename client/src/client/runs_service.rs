@@ -104,10 +104,7 @@ pub(super) fn start(caller: &Caller, mut request: v1::StartRequest) -> Reply<'_,
             }
             caller.shorten_wait(&mut request.get_mut().wait_ms);
             if has_rule {
-                runs(channel)
-                    .start_with_overlap(request)
-                    .await
-                    .map_err(with_release_of_rules)
+                runs(channel).start_with_overlap(request).await
             } else {
                 runs(channel).start(request).await
             }
@@ -119,13 +116,6 @@ pub(super) fn start(caller: &Caller, mut request: v1::StartRequest) -> Reply<'_,
             .call_within(Some(&run), request, try_within, send)
             .await
     })
-}
-
-fn with_release_of_rules(mut error: tonic::Status) -> tonic::Status {
-    let needs = "rules for starts that overlap need release 0.4.0";
-    let needs = tonic::metadata::MetadataValue::from_static(needs);
-    error.metadata_mut().insert(crate::call::CALL_NEEDS, needs);
-    error
 }
 
 /// The node may wait for another value before it answers.

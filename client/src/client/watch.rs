@@ -90,8 +90,7 @@ impl<T: Data> Watch<T> {
     /// once the run has ended and its last value was returned.
     ///
     /// # Errors
-    /// Returns the errors of [`Run::view`], and `Refused` if the node has an older release, which cannot wait for
-    /// values.
+    /// Returns the errors of [`Run::view`], and `Refused` if the API key may not see payloads.
     pub async fn next(&mut self) -> Result<Option<T>, ClientError> {
         if self.has_ended {
             return Ok(None);
@@ -114,7 +113,7 @@ fn next_change(
             let mut reply = runs_service::get_view(caller, request.clone()).await?;
             if reply.tag.is_empty() {
                 let message = format!(
-                    "view {} cannot be watched: the node has a release before 0.3.0, or this API key may not see payloads",
+                    "view {} cannot be watched, because this API key may not see payloads",
                     request.name
                 );
                 return Err(refused("HF3002", message));

@@ -18,7 +18,7 @@ pub(crate) struct StepBody {
     pub(crate) caller: Span,
     /// The step is at most once, and has no retry policy of its own (`worker::unanswered`).
     pub(crate) pauses_if_unanswered: bool,
-    /// The limits that its call names. `None` if a node of an earlier release has assigned it.
+    /// The limits that its call names. `None` until the call is awaited.
     pub(crate) limits: Option<Vec<String>>,
     pub(super) start: Arc<dyn Fn(StepCx) -> BoxFuture<'static, StepResult<Bytes>> + Send + Sync>,
 }

@@ -1,6 +1,6 @@
 //! The details of a failure: a small JSON value in the last line of its message.
 //!
-//! There they reach every place that the message reaches, also through nodes and programs of earlier releases.
+//! There they reach every place that the message reaches.
 
 use holdfast_proto::details::{self, BEGIN, END};
 use serde::{

@@ -100,7 +100,7 @@ fn start(path: &Path, lock: File) -> Result<Found, String> {
     match printed.rsplit_once("holdfast: ") {
         Some((_, reason)) => Err(reason.trim().to_owned()),
         None if printed.contains("unrecognized subcommand") => Err(format!(
-            "the program {program} is older than release 0.3.0, or was built without the server; set {PROGRAM_VARIABLE} to a newer one"
+            "the program {program} was built without the server; set {PROGRAM_VARIABLE} to another one"
         )),
         None => Err(format!("{program} has ended ({status}) {printed}")
             .trim()
@@ -123,9 +123,6 @@ pub(super) fn keep_settings(path: &Path) {
     let why = match &ended {
         Ok(ended) => match String::from_utf8_lossy(&ended.stderr) {
             printed if ended.status.success() => return printed.lines().for_each(notice::warning),
-            printed if printed.contains("unexpected argument") => {
-                format!("the program {} is too old", program.display())
-            }
             printed => printed.trim().trim_start_matches("holdfast: ").to_owned(),
         },
         Err(cause) => not_executed(&program, cause),

@@ -46,7 +46,7 @@ impl FailedAttempt {
         })
     }
 
-    /// Announces the attempt with what the node says about the next one. Nodes of earlier releases say nothing.
+    /// Announces the attempt with what the node says about the next one. An empty text says nothing.
     pub(crate) fn announce(mut self, next: String) {
         if !next.is_empty() {
             self.next = next;

@@ -3,6 +3,7 @@
 //! Lists come in one page, because a test has few runs.
 
 use std::{
+    collections::HashMap,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -507,7 +508,13 @@ pub(super) fn refused(code: Code, why: impl Into<String>) -> Status {
 }
 
 pub(super) fn refused_by_core(rejected: &Rejected) -> Status {
-    refused(wire::error_code(rejected), rejected.to_string())
+    let code = wire::error_code(rejected);
+    let mut metadata = HashMap::new();
+    if let Rejected::IdConflict(run) = rejected {
+        metadata.insert("run_id".to_owned(), run.to_string());
+    }
+    let details = ErrorDetails::with_error_info(code.id, "holdfast", metadata);
+    Status::with_error_details(code.grpc, rejected.to_string(), details)
 }
 
 pub(super) fn bad_request(error: BadRequest) -> Status {

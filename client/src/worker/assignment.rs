@@ -74,8 +74,7 @@ impl Assignment {
 
     pub(super) fn by_node(partition: u32, execute: v1::Execute, mut body: StepBody) -> Self {
         body.pauses_if_unanswered = execute.pause_if_unanswered;
-        let has_limit = execute.options.is_none_or(|options| options.limit);
-        body.limits = Some(execute.limits.clone()).filter(|limits| limits.is_empty() != has_limit);
+        body.limits = Some(execute.limits.clone());
         Self {
             trace_origin: TraceOrigin::of_attempt(&execute),
             read_output: read_output_of(execute.purpose()),

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use super::assignment::Assignment;
 use crate::notice::{self, FailedAttempt};
 
-/// How long a notice waits for the node. Nodes of earlier releases do not say what they have decided.
+/// How long a notice waits for the node, which may be out of reach.
 const DECIDED_WITHIN: Duration = Duration::from_secs(2);
 
 /// The attempts that wait for a decision, by partition and fence. `FailedAttempt::new` limits their number.

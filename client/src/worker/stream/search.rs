@@ -139,10 +139,7 @@ impl Search {
                 caller.note_failure(leader, reason.clone());
                 reason
             }
-            Some(leader) if route.is_direct() => format!("the node there names {leader}"),
-            Some(leader) => {
-                format!("the node there only names {leader}, as nodes before release 0.4.0 do")
-            }
+            Some(leader) => format!("the node there names {leader}"),
             None => "the node there knows no leader".to_owned(),
         };
         // The address of a new member is only checked again once a topology has listed it, so the worker asks for one.

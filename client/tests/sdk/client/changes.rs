@@ -220,46 +220,9 @@ async fn a_batch_selects_no_runs_if_a_node_has_ignored_a_filter() {
         }));
         let found = batch.find(client.runs().retrying().step("charge"), 9).await;
         let why = found.err().map_or_default(|error| error.to_string());
-        assert_eq!(why.contains("older release"), is_refused, "{why}");
+        assert_eq!(why.contains("does not know a filter"), is_refused, "{why}");
     }
     assert!(batch.find(client.runs().statuses([]), 9).await.is_err());
-}
-
-#[tokio::test]
-async fn several_statuses_and_a_first_start_time_also_work_with_an_older_node() {
-    let node = Node::start().await;
-    let client = node.client().await;
-    let run = |id: &str, status: wire::RunStatus, started_unix_ms| wire::RunSummary {
-        run_id: id.to_owned(),
-        status: status.into(),
-        started_unix_ms,
-        ..Default::default()
-    };
-    node.script.lists.then(Ok(wire::ListReply {
-        runs: vec![
-            run("waits", wire::RunStatus::Waiting, 9),
-            run("paused", wire::RunStatus::Paused, 5),
-            run("old", wire::RunStatus::Paused, 4),
-        ],
-        ..Default::default()
-    }));
-    let runs = client
-        .runs()
-        .statuses([Status::Paused, Status::Quarantined]);
-    let mut runs = runs.started_after(std::time::UNIX_EPOCH + Duration::from_millis(5));
-    let page = runs.page().await.unwrap().unwrap();
-    assert!(matches!(&page[..], [run] if run.id == "paused"), "{page:?}");
-}
-
-#[tokio::test]
-async fn a_batch_restarts_nothing_from_a_failure_at_a_node_that_has_no_previews() {
-    let node = Node::start().await;
-    let client = node.client().await;
-    node.script.restarts.then(Ok(started()));
-    let batch = client.restart_batch("b1", holdfast::RestartFrom::Failure);
-    let changed: Vec<_> = batch.change(vec!["order-1".to_owned()]).collect().await;
-    assert!(changed[0].1.is_err());
-    assert!(node.script.restarts.requests().is_empty());
 }
 
 #[tokio::test]

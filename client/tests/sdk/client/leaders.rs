@@ -1,6 +1,7 @@
 //! Calls find the leader, follow it, and are repeated unchanged.
 
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tonic_types::{ErrorDetails, StatusExt};
 
 use super::*;
 
@@ -183,10 +184,11 @@ async fn a_refusal_is_returned_at_once_as_the_error_that_tells_what_to_do() {
     let node = Node::start().await;
     let client = node.client().await;
     let starts = &node.script.starts;
-    starts.then(Err(coded(
+    let run = [("run_id".to_owned(), "order-1".to_owned())];
+    starts.then(Err(tonic::Status::with_error_details(
         Code::AlreadyExists,
-        "HF2001",
-        "run order-1 already exists with a different input or workflow; use another id",
+        "the run exists with a different input or workflow",
+        ErrorDetails::with_error_info("HF2001", "holdfast", run),
     )));
     starts.then(Err(coded(
         Code::NotFound,

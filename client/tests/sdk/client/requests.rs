@@ -1,4 +1,4 @@
-//! Requests, readers of streams and watches, while nodes fail or have an older release.
+//! Requests, readers of streams and watches, while nodes fail.
 
 use holdfast::{Reader, Request, RequestError, Stream, wire::RequestState};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
@@ -73,19 +73,25 @@ async fn a_request_that_no_node_answers_in_time_is_pending_with_its_id() {
 }
 
 #[tokio::test]
-async fn a_node_of_an_older_release_is_named_as_the_cause() {
+async fn a_call_that_the_node_does_not_know_is_refused_with_the_likely_causes() {
     let node = Node::start().await;
     let run = node.client().await.run(ORDER, "order-1");
     let unknown = || tonic::Status::unimplemented("");
     node.script.sends.then(Err(unknown()));
     node.script.reads.then(Err(unknown()));
-    node.script.views.then(Ok(wire::GetViewReply::default()));
     let request = run.request(ADD, "tea".to_owned()).await.unwrap_err();
     assert!(request.to_string().contains("older release"), "{request}");
     let read = run.read(WORDS).next().await.unwrap_err();
     assert!(read.to_string().contains("older release"), "{read}");
+}
+
+#[tokio::test]
+async fn a_watch_is_refused_if_the_key_may_not_see_payloads() {
+    let node = Node::start().await;
+    let run = node.client().await.run(ORDER, "order-1");
+    node.script.views.then(Ok(wire::GetViewReply::default()));
     let watch = run.watch(STAGE).next().await.unwrap_err();
-    assert!(watch.to_string().contains("before 0.3.0"), "{watch}");
+    assert!(watch.to_string().contains("may not see"), "{watch}");
 }
 
 #[tokio::test]

@@ -428,8 +428,7 @@ async fn the_echo_of_a_heartbeat_of_an_earlier_stream_does_not_count() {
 }
 
 #[tokio::test]
-async fn a_worker_finds_a_new_member_that_an_older_node_names_although_its_first_check_has_failed()
-{
+async fn a_worker_finds_a_new_member_that_a_node_names_although_its_first_check_has_failed() {
     let (mut old, mut new) = (Node::start().await, Node::start().await);
     new.script.topology.lock().nodes.clear();
     let client = old.client().await;
@@ -456,7 +455,7 @@ async fn a_worker_finds_a_new_member_that_an_older_node_names_although_its_first
     tokio::join!(running.end(), answer_until_goodbye(stream));
 }
 
-/// Runs a worker whose leader should be at this address. Its node has a release that does not forward.
+/// Runs a worker whose leader should be at this address. Its node does not forward.
 async fn run_worker_of(leader: &str) {
     let mut node = Node::start().await;
     *node.script.topology.lock() = led_by(2, &[&node.address, leader]);
@@ -540,7 +539,7 @@ fn a_worker_that_cannot_reach_the_leader_names_its_address_and_the_setting() {
             "holdfast: the address of the leader, 127.0.0.1:",
             "cannot be reached from here",
             cause,
-            "before release 0.4.0",
+            "the node there names",
             "advertise.api",
         ] {
             assert!(notice.contains(part), "{part} is not in: {notice}");

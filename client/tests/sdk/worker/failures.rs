@@ -32,7 +32,7 @@ async fn a_worker_whose_steps_fail() {
     }));
     stream.send(execute("charge", 8, 2));
     let report = stream.report().await;
-    stream.answer_report(&report, ReportOutcome::Accepted); // as a node of an earlier release
+    stream.answer_report(&report, ReportOutcome::Accepted); // without a decision
     stream.send(To::Drive(drive("order-2", 5)));
     let first = stream.advance().await;
     stream.answer_advance(&first, AdvanceOutcome::GoesOn, vec![grant(0, 9)]);
