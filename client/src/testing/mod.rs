@@ -79,7 +79,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use holdfast_scheduler::{ids::FeatureLevel, levels, time::Millis};
+use holdfast_scheduler::time::Millis;
 use tokio::runtime::{Builder, Runtime};
 
 pub use crashes::crash_everywhere;
@@ -127,13 +127,9 @@ impl TestCluster {
     /// # Panics
     /// The system cannot start another thread.
     pub fn new() -> Self {
-        Self::with_level(levels::NEWEST)
-    }
-
-    fn with_level(level: FeatureLevel) -> Self {
         notice::show_in_failed_tests();
         let (connections, incoming) = InProcess::new();
-        let node = Arc::new(Node::new(connections.clone(), level));
+        let node = Arc::new(Node::new(connections.clone()));
         // It has a thread of its own, because the test may block its thread.
         let runtime = Builder::new_multi_thread()
             .worker_threads(1)

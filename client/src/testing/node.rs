@@ -8,10 +8,7 @@ use std::{
 
 use bytes::Bytes;
 use futures::FutureExt;
-use holdfast_scheduler::{
-    ids::{FeatureLevel, Fence},
-    time::Timestamp,
-};
+use holdfast_scheduler::{ids::Fence, time::Timestamp};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -60,9 +57,9 @@ struct Workers {
 }
 
 impl Node {
-    pub(super) fn new(connections: InProcess, level: FeatureLevel) -> Self {
+    pub(super) fn new(connections: InProcess) -> Self {
         Self {
-            state: Mutex::new(State::new(level)),
+            state: Mutex::new(State::new()),
             changes: watch::Sender::new(()),
             connections,
             faults: Faults::default(),

@@ -6,7 +6,7 @@ use holdfast_codec::wire;
 use holdfast_proto::v1::{self, to_worker::Message as ToWorker};
 use holdfast_scheduler::{
     entry::{ClientCommand, MoveRun},
-    ids::{FeatureLevel, Fence, Version},
+    ids::{Fence, Version},
     rows::TypedRows,
     time::Millis,
 };
@@ -27,12 +27,9 @@ pub struct Stage(Arc<Node>);
 show_fields!(Stage, |stage| now: stage.0.now());
 
 impl Stage {
-    /// Creates a cluster with the rules of a feature level, by default the newest.
-    pub fn create(level: Option<u32>) -> (TestCluster, Self) {
-        let at_level = |level| TestCluster::with_level(FeatureLevel(level));
-        let cluster = level.map_or_else(TestCluster::new, at_level);
-        let stage = Self(Arc::clone(&cluster.node));
-        (cluster, stage)
+    /// The stage of this cluster.
+    pub fn of(cluster: &TestCluster) -> Self {
+        Self(Arc::clone(&cluster.node))
     }
 
     /// Opens a connection for a worker in another process.

@@ -15,7 +15,7 @@ use holdfast_scheduler::{
     commands::limits::waiter_search::AdmissibleWaiters,
     effect::Effect,
     entry::{BecomeLeader, Body, ClientCommand, Command, Entry, LeaderCommand},
-    ids::{Epoch, FeatureLevel, Fence, LimitName, LogIndex, Name, NodeId, RunId, SessionId},
+    ids::{Epoch, Fence, LimitName, LogIndex, Name, NodeId, RunId, SessionId},
     large_payload,
     leader::{CommandOutcome, Input, LeaderCore, LeaseTimes, Output},
     levels,
@@ -47,7 +47,6 @@ pub(super) struct State {
     pub(super) rows: MemRows,
     pub(super) indexes: MemoryIndexes,
     pub(super) leader: LeaderCore,
-    level: FeatureLevel,
     /// The index of the last log entry.
     index: u64,
     /// The clock of the cluster. It moves only by jumps, see `time`.
@@ -89,12 +88,11 @@ pub(super) enum ProcessState {
 }
 
 impl State {
-    pub(super) fn new(level: FeatureLevel) -> Self {
+    pub(super) fn new() -> Self {
         let mut state = Self {
             rows: MemRows::default(),
             indexes: MemoryIndexes::default(),
             leader: LeaderCore::new(LEASE_TIMES),
-            level,
             index: 0,
             now: START,
             mono_ms: 0,
@@ -116,7 +114,7 @@ impl State {
             node: NodeId(1),
             incarnation: Name::from_stored("test"),
             boot: Name::from_stored("test"),
-            levels: (levels::FIRST, level),
+            levels: (levels::FIRST, levels::NEWEST),
             anchor: START,
         }));
         state.lead(Input::BecameLeader(EPOCH));
@@ -132,7 +130,7 @@ impl State {
     fn apply(&mut self, body: Body) -> Applied {
         self.note_change();
         self.index += 1;
-        let level = self.level;
+        let level = levels::NEWEST;
         let (index, entry) = (LogIndex(self.index), Entry { level, body });
         self.meter.count_entry(&entry);
         apply(&mut self.rows, &mut self.indexes, index, &entry).expect(READABLE)

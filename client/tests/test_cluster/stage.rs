@@ -30,7 +30,8 @@ async fn forward_during<T>(port: &TcpListener, stage: &Stage, work: impl Future<
 
 #[tokio::test]
 async fn a_stage_waits_for_a_worker_that_has_lost_its_connection() {
-    let (cluster, stage) = Stage::create(None);
+    let cluster = TestCluster::new();
+    let stage = Stage::of(&cluster);
     let port = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = port.local_addr().unwrap().to_string();
     forward_during(&port, &stage, async {

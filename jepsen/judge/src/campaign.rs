@@ -9,23 +9,23 @@ use crate::{
     interpreter::BUG,
     laws::{self, Verdict},
     play::play,
-    theatre::{Setup, Theatre},
+    theatre::{Language, Theatre},
 };
 
 /// A test cluster remembers all that has happened to it.
 const PLAYS_PER_THEATRE: u32 = 500;
 
 pub struct Judge {
-    setup: Setup,
+    language: Language,
     theatre: Option<Theatre>,
     pub is_traced: bool,
 }
 
 impl Judge {
-    pub fn new(setup: Setup) -> Self {
+    pub fn new(language: Language) -> Self {
         hide_expected_failures();
         Self {
-            setup,
+            language,
             theatre: None,
             is_traced: false,
         }
@@ -44,7 +44,7 @@ impl Judge {
     async fn play(&mut self, case: &Case) -> Result<Evidence> {
         let mut theatre = match self.theatre.take() {
             Some(theatre) => theatre,
-            None => Theatre::open(self.setup).await?,
+            None => Theatre::open(self.language).await?,
         };
         let evidence = play(&mut theatre, case, self.is_traced).await;
         // What a play leaves open would go on in the next one.

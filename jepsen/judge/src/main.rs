@@ -18,7 +18,7 @@ use holdfast_judge::{
     generator::generate,
     laws::{Counts, Law},
     shrink::shrink,
-    theatre::{Language, Setup},
+    theatre::Language,
 };
 
 /// Play generated programs and histories, and check the laws of effects
@@ -36,9 +36,6 @@ struct Args {
     /// The language of the worker
     #[arg(long, value_enum, default_value_t)]
     language: Language,
-    /// Play under the rules of an earlier feature level, such as 8 for release 0.5.0
-    #[arg(long)]
-    level: Option<u32>,
     /// The number of clusters that play at the same time
     #[arg(long, default_value_t = 1)]
     jobs: u32,
@@ -92,8 +89,7 @@ fn main() -> Result<ExitCode> {
 
 #[tokio::main(flavor = "current_thread")]
 async fn work(args: &Args, progress: &Progress) -> Result<Counts> {
-    let (language, level) = (args.language, args.level);
-    let (mut judge, mut counts) = (Judge::new(Setup { language, level }), Counts::default());
+    let (mut judge, mut counts) = (Judge::new(args.language), Counts::default());
     judge.is_traced = args.trace;
     while progress.violations.load(Ordering::Relaxed) < args.violations
         && let Some((name, case)) = args.case(progress.next.fetch_add(1, Ordering::Relaxed))?
@@ -112,7 +108,11 @@ async fn work(args: &Args, progress: &Progress) -> Result<Counts> {
         let small = if args.trace {
             case
         } else {
-            shrink(&mut judge, case, first.law).await?
+            let breaks_law = async |case: &Case| {
+                let violations = judge.judge(case).await?.violations;
+                Ok(violations.first().map(|violation| violation.law) == Some(first.law))
+            };
+            shrink(case, breaks_law).await?
         };
         let again = judge.judge(&small).await?.violations;
         let what = again.first().map_or_else(

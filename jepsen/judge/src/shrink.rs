@@ -2,13 +2,12 @@
 
 use anyhow::Result;
 
-use crate::{
-    campaign::Judge,
-    case::{Case, Event, Kind, Op},
-    laws::Law,
-};
+use crate::case::{Case, Event, Kind, Op};
 
-pub async fn shrink(judge: &mut Judge, mut case: Case, law: Law) -> Result<Case> {
+pub async fn shrink(
+    mut case: Case,
+    mut breaks_law: impl AsyncFnMut(&Case) -> Result<bool>,
+) -> Result<Case> {
     // After a success it goes on at the same position, because the earlier candidates will mostly fail again.
     let (mut position, mut failures) = (0, 0);
     loop {
@@ -18,11 +17,7 @@ pub async fn shrink(judge: &mut Judge, mut case: Case, law: Law) -> Result<Case>
         }
         position %= candidates.len();
         let candidate = candidates.swap_remove(position);
-        let violations = judge.judge(&candidate).await?.violations;
-        if violations
-            .first()
-            .is_some_and(|violation| violation.law == law)
-        {
+        if breaks_law(&candidate).await? {
             (case, failures) = (candidate, 0);
         } else {
             (position, failures) = (position + 1, failures + 1);

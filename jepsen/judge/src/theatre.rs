@@ -34,13 +34,6 @@ pub enum Language {
     Typescript,
 }
 
-#[derive(Debug, Clone, Copy, Default)]
-pub struct Setup {
-    pub language: Language,
-    /// The feature level whose rules the cluster has. `None` is the newest.
-    pub level: Option<u32>,
-}
-
 pub(crate) struct Theatre {
     pub cluster: TestCluster,
     pub stage: Stage,
@@ -53,11 +46,12 @@ pub(crate) struct Theatre {
 }
 
 impl Theatre {
-    pub async fn open(setup: Setup) -> Result<Self> {
-        let (cluster, stage) = Stage::create(setup.level);
+    pub async fn open(language: Language) -> Result<Self> {
+        let cluster = TestCluster::new();
+        let stage = Stage::of(&cluster);
         let (client, bank) = (cluster.client(), Bank::new(stage.clone()));
         let job_type = Arc::new(JobType::without_note());
-        let guest = match setup.language {
+        let guest = match language {
             Language::Rust => {
                 let worker = interpreter::worker(&client, bank.clone(), &job_type);
                 cluster.spawn(worker).await;

@@ -9,14 +9,12 @@ use std::{
 
 use holdfast_judge::{
     campaign::Judge,
-    case::Case,
+    case::{Case, Flag},
     generator::generate,
     laws::{Exception, Law, Verdict},
     shrink::shrink,
-    theatre::Setup,
+    theatre::Language,
 };
-
-const LEVEL_OF_0_5_0: u32 = 8;
 
 fn path(relative: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(relative)
@@ -30,20 +28,13 @@ fn saved(law: Law) -> Vec<PathBuf> {
         .collect()
 }
 
-fn judge_at(level: Option<u32>) -> Judge {
-    Judge::new(Setup {
-        level,
-        ..Setup::default()
-    })
-}
-
 async fn verdict(judge: &mut Judge, file: &Path) -> Verdict {
     let case = Case::read(file).expect("the case is valid");
     judge.judge(&case).await.expect("the worker starts")
 }
 
 async fn assert_holds(law: Law) {
-    let mut judge = judge_at(None);
+    let mut judge = Judge::new(Language::Rust);
     for file in saved(law) {
         let Verdict {
             mut violations,
@@ -110,41 +101,16 @@ async fn crashes_change_neither_ledger_nor_receipts() {
 }
 
 #[tokio::test]
-async fn the_cases_that_were_found_in_0_5_0_break_their_laws_under_its_rules() {
-    let (mut judge, mut played) = (judge_at(Some(LEVEL_OF_0_5_0)), 0);
-    for law in Law::ALL {
-        for file in saved(law) {
-            let name = file.file_name().unwrap_or_default().to_string_lossy();
-            if name.starts_with("0.5.0-") {
-                let violations = verdict(&mut judge, &file).await.violations;
-                assert!(
-                    violations.iter().any(|violation| violation.law == law),
-                    "{name}: {violations:?}"
-                );
-                played += 1;
-            }
-        }
-    }
-    assert!(played >= 7, "only {played} cases are saved");
-}
-
-#[tokio::test]
 async fn a_generated_case_that_breaks_a_law_shrinks_to_a_few_operations() {
-    let mut judge = judge_at(Some(LEVEL_OF_0_5_0));
+    // This stands for a bug that each payment with a probe meets.
+    let breaks_law = |case: &Case| case.ops().any(|op| op.has(Flag::Probe));
     let large = (1..1_000)
         .map(generate)
-        .filter(|case| case.ops().count() > 12);
-    for case in large {
-        let verdict = judge.judge(&case).await.expect("the worker starts");
-        if let Some(first) = verdict.violations.first() {
-            let small = shrink(&mut judge, case, first.law)
-                .await
-                .expect("the worker starts");
-            assert!(small.ops().count() <= 6, "{small}");
-            return;
-        }
-    }
-    panic!("no case breaks a law");
+        .find(|case| case.ops().count() > 12 && breaks_law(case))
+        .expect("a large case has a probe");
+    let small = shrink(large, async |case| Ok(breaks_law(case))).await;
+    let small = small.expect("no worker is started");
+    assert!(breaks_law(&small) && small.ops().count() <= 6, "{small}");
 }
 
 #[test]
