@@ -14,7 +14,6 @@
 mod client;
 mod codec;
 pub(crate) mod error;
-pub(crate) mod first_protocol;
 #[cfg(test)]
 pub(crate) mod guest_types;
 mod messages;
@@ -42,9 +41,10 @@ use std::{
 };
 
 use futures::FutureExt;
+use holdfast_proto::codes;
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use serde_json::{Value, value::RawValue};
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
 use tokio::{
     io::AsyncRead,
     runtime::{Builder, Handle, LocalRuntime, Runtime},
@@ -70,8 +70,8 @@ use processes::Processes;
 use steps::Attempts;
 use values::With;
 
-/// The versions of the protocol that this host speaks.
-const PROTOCOLS: [u32; 2] = [1, 2];
+/// The version of the protocol that this host speaks.
+const PROTOCOL: u32 = 2;
 const FEATURES: [Feature; 7] = [
     Feature::LookAhead,
     Feature::Reread,
@@ -81,6 +81,8 @@ const FEATURES: [Feature; 7] = [
     Feature::Processes,
     Feature::Builds,
 ];
+/// A guest may do without these features. It has to name all others.
+const OPTIONAL_FEATURES: [Feature; 2] = [Feature::LookAhead, Feature::Watchdog];
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// How often the host checks that its guest exists, and which leases to renew. A fork of the guest may keep the pipe open.
 const CHECK_GUEST_EVERY: Duration = Duration::from_millis(100);
@@ -88,8 +90,7 @@ const CHECK_GUEST_EVERY: Duration = Duration::from_millis(100);
 /// What the calls of a guest share.
 pub(crate) struct Host {
     pub(crate) pipe: Arc<Pipe>,
-    /// What the guest has chosen with `hello`. One that does not call it speaks protocol 1.
-    protocol: OnceLock<u32>,
+    /// What the guest has named in its `hello`. Until then, the host refuses all other calls.
     features: OnceLock<Vec<Feature>>,
     attempts: Attempts,
     processes: Arc<Processes>,
@@ -257,7 +258,7 @@ impl Host {
     fn start(pipe: Arc<Pipe>) -> Arc<Self> {
         pipe.notify(&HostCall::Hello {
             features: &FEATURES,
-            protocols: &PROTOCOLS,
+            protocols: &[PROTOCOL],
             version: VERSION,
         });
         pipe.flush();
@@ -270,7 +271,6 @@ impl Host {
         });
         Arc::new(Self {
             pipe,
-            protocol: OnceLock::new(),
             features: OnceLock::new(),
             attempts: Attempts::default(),
             processes: Processes::of(parent_id()),
@@ -304,28 +304,10 @@ impl Host {
         runtime.map_or_else(Handle::current, |runtime| runtime.handle().clone())
     }
 
-    pub(crate) fn speaks_first_protocol(&self) -> bool {
-        self.protocol.get().is_none_or(|protocol| *protocol == 1)
-    }
-
     pub(crate) fn has_feature(&self, feature: Feature) -> bool {
         self.features
             .get()
             .is_some_and(|all| all.contains(&feature))
-    }
-
-    /// Reads a call or an action. `upgrade` rewrites one of protocol 1.
-    pub(crate) fn read<T: DeserializeOwned>(
-        &self,
-        json: &RawValue,
-        upgrade: fn(&mut Value),
-    ) -> serde_json::Result<T> {
-        if !self.speaks_first_protocol() {
-            return serde_json::from_str(json.get());
-        }
-        let mut value = serde_json::from_str(json.get())?;
-        upgrade(&mut value);
-        serde_json::from_value(value)
     }
 
     async fn answer(
@@ -349,9 +331,12 @@ impl Host {
     }
 
     async fn perform(self: &Arc<Self>, call: &RawValue) -> Answer {
-        let call = self.read(call, first_protocol::upgrade_call);
+        let call = serde_json::from_str(call.get());
+        if self.features.get().is_none() && !matches!(call, Ok(Call::Hello { .. })) {
+            return Err(unsupported_guest("has not begun with a valid `hello`"));
+        }
         match call.map_err(CallError::malformed)? {
-            Call::Hello { protocol, features } => self.choose(protocol, features),
+            Call::Hello { protocol, features } => self.greet(protocol, features),
             Call::Clock {} => answer(millis(steps::shared_clock())),
             Call::Broken { function, message } => {
                 self.functions.report_broken(function, message);
@@ -410,13 +395,19 @@ impl Host {
         }
     }
 
-    fn choose(&self, protocol: u32, features: Vec<Feature>) -> Answer {
-        if !PROTOCOLS.contains(&protocol) || self.protocol.set(protocol).is_err() {
-            let why = format!("a guest chooses one of the protocols {PROTOCOLS:?}, once");
-            return Err(CallError::malformed(why));
+    fn greet(&self, protocol: u32, features: Vec<Feature>) -> Answer {
+        if protocol != PROTOCOL {
+            return Err(unsupported_guest(&format!("speaks protocol {protocol}")));
         }
-        self.features.get_or_init(|| features);
-        answer(())
+        let is_missing = |feature: &&Feature| {
+            !features.contains(feature) && !OPTIONAL_FEATURES.contains(feature)
+        };
+        if let Some(missing) = FEATURES.iter().find(is_missing) {
+            let problem = format!("lacks the feature {}", serde_json::json!(missing));
+            return Err(unsupported_guest(&problem));
+        }
+        let has_greeted = |_| CallError::malformed("a guest calls `hello` only once");
+        answer(self.features.set(features).map_err(has_greeted)?)
     }
 
     async fn connect_with_codec(self: &Arc<Self>, settings: Connect) -> Answer {
@@ -463,4 +454,11 @@ impl Host {
         let client = self.client.get();
         client.ok_or_else(|| CallError::malformed("the first call has to be `connect`"))
     }
+}
+
+fn unsupported_guest(problem: &str) -> CallError {
+    let why = format!(
+        "holdfast-host {VERSION} does not serve this package, which {problem}; install the package of the same release"
+    );
+    CallError::new(Kind::Refused, why).with_code(codes::PROTOCOL_UNSUPPORTED.id)
 }

@@ -39,7 +39,7 @@ use crate::{
     cx::entity::HandlerEnd,
     error::{Fail, details, panic_text},
     host::{
-        Feature, Host, first_protocol,
+        Feature, Host,
         values::{Payload, Raw},
     },
     time::unix_ms,
@@ -327,11 +327,7 @@ impl Function {
     )]
     fn perform(&mut self, op: u64, action: &Raw) -> Option<End> {
         let state = Rc::clone(&self.state);
-        let action = state.convert(|| {
-            self.remote
-                .host
-                .read(action, first_protocol::upgrade_action)
-        });
+        let action = state.convert(|| serde_json::from_str(action.get()));
         match action.unwrap_or_else(|cause| break_with(format!("an option is wrong: {cause}"))) {
             Action::Complete { output } => {
                 let encode = || encode_run_output(&state, &output.0);
@@ -460,13 +456,8 @@ impl Function {
             if let Some(cancelled) = state.visible_cancel().filter(|_| !self.knows_cancel) {
                 self.knows_cancel = true;
                 self.open.clear(); // this event ends all of them
-                return Poll::Ready(if self.remote.host.speaks_first_protocol() {
-                    Event::CancelInFirstProtocol(cancelled.0)
-                } else {
-                    Event::Cancel {
-                        reason: cancelled.0,
-                    }
-                });
+                let reason = cancelled.0;
+                return Poll::Ready(Event::Cancel { reason });
             }
             loop {
                 let Some(op) = self.woken.lock().pop_first() else {

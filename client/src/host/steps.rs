@@ -10,11 +10,10 @@ use std::{
 use parking_lot::Mutex;
 use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use tokio::sync::oneshot;
 
 use super::{
-    Feature, Host,
+    Host,
     error::{Answer, CallError, Kind, answer},
     messages::HostCall,
     usage::Role,
@@ -68,9 +67,8 @@ pub(super) enum ToGuest<'a> {
         item: Option<u32>,
         number: u32,
         key: &'a str,
-        /// A string with the number, which may have more digits than a language reads. Protocol 1 has the number.
-        #[cfg_attr(test, schema(value_type = String))]
-        fence: Value,
+        /// A string with the number, which may have more digits than a language reads.
+        fence: String,
         lease_end_ms: u64,
         #[serde(skip_serializing_if = "Option::is_none")]
         #[cfg_attr(test, schema(nullable = false))]
@@ -150,11 +148,7 @@ impl Host {
             item: cx.0.item,
             number: cx.attempt(),
             key: &cx.0.key,
-            fence: if self.speaks_first_protocol() {
-                cx.fence().into()
-            } else {
-                cx.fence().to_string().into()
-            },
+            fence: cx.fence().to_string(),
             lease_end_ms: lease_end_ms(&cx),
             role: cx.0.usage.role(),
             lacks: cx.0.usage.lacks(),
@@ -189,7 +183,7 @@ impl Host {
         cx.0.traceback.get_or_init(|| traceback);
         Err(match error.kind {
             Kind::Crashed => resume_unwind(Box::new(error.message)),
-            Kind::Unknown if !self.speaks_first_protocol() => {
+            Kind::Unknown => {
                 let why = format!(
                     "the guest has sent an unknown kind of error: {}",
                     error.message
@@ -205,11 +199,8 @@ impl Host {
     }
 
     async fn announce_shutdown(&self, attempt: u64, cx: &StepCx) {
-        if self.has_feature(Feature::ShuttingDown) {
-            cx.wait_for_shutdown().await;
-            let notice = HostCall::ShuttingDown { attempt };
-            self.pipe.notify_both(&notice);
-        }
+        cx.wait_for_shutdown().await;
+        self.pipe.notify_both(&HostCall::ShuttingDown { attempt });
     }
 
     /// Sends the new ends of the leases that are due. It does not need the loop.

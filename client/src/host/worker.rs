@@ -106,7 +106,6 @@ impl EntitySpec {
 #[serde(deny_unknown_fields)]
 struct Limit {
     rate: Option<u32>,
-    #[serde(alias = "per")] // protocol 1
     per_ms: Ms,
     burst: Option<u32>,
     concurrency: Option<u32>,
@@ -142,9 +141,7 @@ impl Host {
         let (registered, is_stalled) = (worker.registered(), worker.stalled_flag());
         let announce = async {
             registered.await;
-            if !self.speaks_first_protocol() {
-                self.pipe.notify(&notice);
-            }
+            self.pipe.notify(&notice);
             std::future::pending().await
         };
         let served = tokio::select! {
@@ -178,7 +175,7 @@ impl Host {
         let number = spec.worker;
         let stuck = match spec.if_stuck {
             Some(IfStuck::Exit) => Stuck::Exit,
-            // A guest before release 0.6.0 does not say whether a stuck attempt would ever end.
+            // The worker of a test does not say it, because it never ends its program.
             Some(IfStuck::GoOn) | None => Stuck::GoOn,
         };
         let worker = Worker::new(self.client()?, &spec.queue)
@@ -259,7 +256,7 @@ impl Host {
     }
 }
 
-/// How long the event loop of the steps has stood still. Guests before release 0.5.0 do not say this.
+/// How long the event loop of the steps has stood still. A guest may answer without saying it.
 fn blocked_for(pong: Answer) -> Duration {
     let pong = pong
         .ok()

@@ -3,6 +3,8 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 mod client;
+#[cfg(feature = "host")]
+mod host;
 mod options;
 #[path = "../../../local/src/proxy.rs"]
 mod proxy;

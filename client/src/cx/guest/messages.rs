@@ -77,8 +77,6 @@ pub(super) enum Event {
     Cancel {
         reason: String,
     },
-    #[serde(rename = "cancel")]
-    CancelInFirstProtocol(String),
 }
 
 /// An operation that probably ends in a later turn, named by its key in the journal.

@@ -8,10 +8,7 @@ use crate::{
         builtin_steps::{Message, SIGNAL},
         changed_input::{ChangedInput, Inputs},
     },
-    host::{
-        Feature,
-        values::{Payload, Raw},
-    },
+    host::values::{Payload, Raw},
 };
 
 impl Function {
@@ -33,9 +30,6 @@ impl Function {
     }
 
     async fn reread(&self, op: u64, changed: &ChangedInput) -> Option<Inputs> {
-        if !self.remote.host.has_feature(Feature::Reread) {
-            return None;
-        }
         let Inputs {
             recorded,
             requested,

@@ -139,8 +139,6 @@ impl Reader<'_> {
         }
         if let Some(variants) = schema["oneOf"].as_array() {
             let mut fields = self.joined_fields(record, variants);
-            // The form of a variant in protocol 1 comes right after its present form.
-            fields.dedup_by(|later, earlier| later.name == earlier.name);
             for field in &mut fields {
                 field.is_required = false;
             }
