@@ -138,16 +138,8 @@ impl Batch {
     /// child is deleted with its parent.
     ///
     /// # Errors
-    /// Returns `Refused` if the list is limited by an empty name, to no statuses or to version 0, since that would select
-    /// all runs. Otherwise returns the errors of [`Runs::page`].
+    /// Returns the errors of [`Runs::page`].
     pub async fn find(&self, runs: Runs, at_most: usize) -> Result<Vec<String>, ClientError> {
-        if runs.has_empty_filter() {
-            return Err(ClientError::Refused {
-                code: "HF3002".to_owned(),
-                message: "the name of the workflow or of the parent is empty, no status is given, or the version is 0, which would select all runs; leave the filter out if you mean them"
-                    .to_owned(),
-            });
-        }
         let is_restart = self.each.restart_point().is_some();
         let includes_children = is_restart || matches!(self.each, Change::Delete(_));
         let needs_failure = is_restart && !runs.has_status_filter();

@@ -14,7 +14,6 @@ use crate::{
     call::{CallKind, Caller},
     debug::show_fields,
     error::ClientError,
-    notice,
     status::Status,
     time::{from_unix_ms, unix_ms},
 };
@@ -24,7 +23,7 @@ use crate::{
 pub struct Runs {
     caller: Caller,
     request: v1::ListRequest,
-    /// A filter was set to an empty text or list. The cluster then lists all runs.
+    /// A filter was set to an empty text or list. The cluster would then list all runs.
     has_empty_filter: bool,
     is_done: bool,
 }
@@ -217,11 +216,6 @@ impl Runs {
         self
     }
 
-    /// Whether the list has more runs than it was meant for, for example because a variable is not set.
-    pub(crate) fn has_empty_filter(&self) -> bool {
-        self.has_empty_filter
-    }
-
     /// Lists only runs with this attribute. With several attributes, a run needs all of them.
     ///
     /// ```no_run
@@ -252,8 +246,8 @@ impl Runs {
     /// Returns the next page, and `None` after the last one. A page may be short or empty although others follow.
     ///
     /// # Errors
-    /// Returns `Unavailable` if no node answers: request the page again then. Returns `Refused` if a filter is invalid,
-    /// or if the node does not know it.
+    /// Returns `Unavailable` if no node answers: request the page again then. Returns `Refused` if a filter is invalid
+    /// or empty, or if the node does not know it.
     pub async fn page(&mut self) -> Result<Option<Vec<RunSummary>>, ClientError> {
         let page = self.raw_page().await?;
         Ok(page.map(|runs| runs.into_iter().map(summary).collect()))
@@ -268,9 +262,8 @@ impl Runs {
             return Ok(None);
         }
         if self.has_empty_filter {
-            notice::warning_once(
-                "a list of runs has an empty workflow or parent, no statuses, or version 0; such a filter matches all runs, so leave it out if you mean them",
-            );
+            let why = "the name of the workflow or of the parent is empty, no status is given, or the version is 0, which would select all runs; leave the filter out if you mean them";
+            return Err(refused(codes::INVALID_INPUT.id, why.to_owned()));
         }
         let place = &self.caller.take_place(CallKind::List, "", false).await?;
         let send = |channel, request| {

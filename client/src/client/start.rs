@@ -344,6 +344,8 @@ impl<O> Start<O> {
 
     /// Sets the id of the signal. The run receives signals with the same id only once. By default it is the key of the
     /// call ([`under`](Start::under)), and otherwise each call has a signal id of its own.
+    ///
+    /// A start with this id, but without a signal, is refused.
     pub fn signal_id(mut self, id: impl Into<String>) -> Self {
         self.signal_id = Some(id.into());
         self
@@ -379,17 +381,24 @@ impl<O> Start<O> {
         self.with_request(request, check_input(input))
     }
 
-    fn warn_of_unused_signal_id(&self) {
+    fn refuse_unused_signal_id(&mut self) {
         if self.signal_id.is_some() && self.request.signal.is_none() {
-            crate::notice::warning_once(&format!(
+            let why = format!(
                 "a start of workflow {} has the ID of a signal, but no signal; add the signal, or remove the ID",
                 self.request.workflow
-            ));
+            );
+            // The cause may be a signal that could not be encoded.
+            self.error
+                .get_or_insert(super::payload::refused("HF3002", why));
         }
     }
 
-    fn with_request<R>(self, name: &str, input: Result<Bytes, ClientError>) -> OutgoingRequest<R> {
-        self.warn_of_unused_signal_id();
+    fn with_request<R>(
+        mut self,
+        name: &str,
+        input: Result<Bytes, ClientError>,
+    ) -> OutgoingRequest<R> {
+        self.refuse_unused_signal_id();
         let mut run = Run::<O>::new(self.caller, self.request.run_id.clone(), None);
         if !self.request.request_id.is_empty() {
             run = run.under(&self.request.request_id);
@@ -415,8 +424,8 @@ impl<O> Start<O> {
     ///
     /// # Errors
     /// Returns the errors of [`Client::start`](crate::Client::start).
-    pub async fn send(self) -> Result<(Run<O>, v1::StartReply), ClientError> {
-        self.warn_of_unused_signal_id();
+    pub async fn send(mut self) -> Result<(Run<O>, v1::StartReply), ClientError> {
+        self.refuse_unused_signal_id();
         let Self {
             caller,
             mut request,

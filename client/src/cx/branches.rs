@@ -99,10 +99,11 @@ impl Rules {
 impl<'a, T, E> Branches<'a, T, E> {
     /// Sets how many branches may be in progress at the same time. They begin in their order.
     ///
-    /// 0 counts as 1, and the worker logs a warning if there are branches.
+    /// # Panics
+    /// The number is 0, and there are branches.
     #[track_caller]
     pub fn max_in_flight(mut self, n: u32) -> Self {
-        let n = super::in_flight::at_least_one(n, self.set.branches.len());
+        let n = super::in_flight::at_least_one(&self.state, n, self.set.branches.len());
         self.rules.max_in_flight = Some(n);
         self
     }

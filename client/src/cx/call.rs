@@ -154,7 +154,11 @@ impl<I: Data, O: Data> Call<I, O> {
     }
 
     /// Sets the retry policy.
+    ///
+    /// # Panics
+    /// The policy adds attempts or times to [`Retry::never`].
     pub fn retry(self, policy: Retry) -> Self {
+        policy.verify(&self.operation.state);
         self.change(|step| step.retry = Some(policy.into_policy()))
     }
 
@@ -271,15 +275,23 @@ impl<I: Data, O: Data> Call<I, O> {
     ///
     /// After an error or a timeout, a [retry policy](Self::retry) decides that says how often or when. Without one, the
     /// run pauses after a timeout or a broken connection. Other errors are retried then, so the worker logs a warning.
+    ///
+    /// # Panics
+    /// The step has a [probe](Self::reconcile).
     pub fn at_most_once(self) -> Self {
-        self.change(|step| certainty::set(step, v1::Certainty::AtMostOnce))
+        let state = Rc::clone(&self.operation.state);
+        self.change(|step| certainty::set(&state, step, v1::Certainty::AtMostOnce))
     }
 
     /// After a failed attempt or the death of its worker, calls this probe to find out whether the step took effect, before
     /// it runs again.
+    ///
+    /// # Panics
+    /// The step is [at most once](Self::at_most_once).
     pub fn reconcile(self, probe: Step<Probe<I>, Found<O>>) -> Self {
+        let state = Rc::clone(&self.operation.state);
         self.change(|step| {
-            certainty::set(step, v1::Certainty::Reconcile);
+            certainty::set(&state, step, v1::Certainty::Reconcile);
             step.probe = probe.name().to_owned();
         })
     }

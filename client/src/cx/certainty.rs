@@ -1,19 +1,15 @@
-//! Warns of options with which a step may run more often than its author expects.
+//! Reports options with which a step may run more often than its author expects.
 
 use holdfast_proto::v1::{self, Certainty};
 
+use super::WorkflowState;
 use crate::notice;
 
 /// Chooses what follows the death of a worker. A step has only one such rule.
-pub(super) fn set(step: &mut v1::StepIntent, certainty: Certainty) {
+pub(super) fn set(state: &WorkflowState, step: &mut v1::StepIntent, certainty: Certainty) {
     if ![Certainty::Unspecified, certainty].contains(&step.certainty()) {
-        let effect = if certainty == Certainty::Reconcile {
-            "its probe decides whether it is repeated"
-        } else {
-            "its probe is never called"
-        };
-        notice::warning_once(&format!(
-            "step {} is at most once and also has the option reconcile, so {effect}; remove one of the two",
+        state.refuse_option(format_args!(
+            "step {} is at most once and also has the option reconcile, but only one of them can apply; remove the other",
             step.step
         ));
     }

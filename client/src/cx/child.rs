@@ -131,12 +131,14 @@ impl<O: Data> Child<O> {
     /// Returns the failure of the last attempt.
     ///
     /// # Panics
-    /// The policy ends with `GiveUp::Pause` or `GiveUp::Compensate`, which only steps have.
+    /// The policy ends with `GiveUp::Pause` or `GiveUp::Compensate`, which only steps have, or it adds attempts or
+    /// times to [`Retry::never`].
     pub async fn retry(self, policy: Retry) -> Result<O, ChildFailed> {
         assert!(
             !policy.pauses_or_compensates(),
             "the function gets the last failure of a child run; remove `then` from its retry policy"
         );
+        policy.verify(&self.run.operation.state);
         let (mut run, mut first_failure_ms) = (self.run, None);
         let (kind, digests) = run.as_recorded();
         let (state, key) = (Rc::clone(&run.operation.state), &run.operation.key);

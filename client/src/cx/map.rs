@@ -165,15 +165,20 @@ impl<I: Data, O: Data> MapCall<I, O> {
     /// Sets how many items may be in progress at the same time, from 1 to 1,000. The default is 64. A larger number
     /// counts as 1,000.
     ///
-    /// 0 counts as 1, and the worker logs a warning if there are items.
+    /// # Panics
+    /// The number is 0, and there are items.
     #[track_caller]
     pub fn max_in_flight(self, n: u32) -> Self {
-        let n = in_flight::at_least_one(n, self.items as usize);
+        let n = in_flight::at_least_one(&self.operation.state, n, self.items as usize);
         self.change(|map| map.max_in_flight = n.min(IN_FLIGHT_MAX))
     }
 
     /// Sets the retry policy of each item.
+    ///
+    /// # Panics
+    /// The policy adds attempts or times to [`Retry::never`].
     pub fn retry(self, policy: Retry) -> Self {
+        policy.verify(&self.operation.state);
         self.change_step(|step| step.retry = Some(policy.into_policy()))
     }
 
@@ -198,14 +203,22 @@ impl<I: Data, O: Data> MapCall<I, O> {
     }
 
     /// Does not repeat an item whose worker has died, as [`Call::at_most_once`](crate::Call::at_most_once) does.
+    ///
+    /// # Panics
+    /// The step has a [probe](Self::reconcile).
     pub fn at_most_once(self) -> Self {
-        self.change_step(|step| certainty::set(step, v1::Certainty::AtMostOnce))
+        let state = Rc::clone(&self.operation.state);
+        self.change_step(|step| certainty::set(&state, step, v1::Certainty::AtMostOnce))
     }
 
     /// Gives each item a probe, as [`Call::reconcile`](crate::Call::reconcile) does.
+    ///
+    /// # Panics
+    /// The step is [at most once](Self::at_most_once).
     pub fn reconcile(self, probe: Step<Probe<I>, Found<O>>) -> Self {
+        let state = Rc::clone(&self.operation.state);
         self.change_step(|step| {
-            certainty::set(step, v1::Certainty::Reconcile);
+            certainty::set(&state, step, v1::Certainty::Reconcile);
             step.probe = probe.name().to_owned();
         })
     }
@@ -383,8 +396,8 @@ mod tests {
     };
 
     #[test]
-    fn a_map_has_at_least_one_item_in_progress_and_no_more_than_nodes_accept() {
-        for (requested, expected) in [(0, 1), (1, 1), (200, 200), (u32::MAX, IN_FLIGHT_MAX)] {
+    fn a_map_has_no_more_items_in_progress_than_nodes_accept() {
+        for (requested, expected) in [(1, 1), (200, 200), (u32::MAX, IN_FLIGHT_MAX)] {
             let no_steps = Box::new(|_: &str, _: Bytes| None);
             let state = WorkflowState::new("album-1".to_owned(), "photos".to_owned(), no_steps);
             let map: MapCall<u32, u32> = MapCall::new(Rc::new(state), "resize", [1, 2, 3]);

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     Data, Handler, Request, StepFailed, Workflow, debug::show_fields, digest, journal::Digests,
-    notice, time::millis,
+    time::millis,
 };
 
 /// Ends the wait of two entities that have sent each other a request.
@@ -240,7 +240,7 @@ impl<S, I: Data, O: Data> RequestCall<S, I, O> {
     /// Requests to one run arrive in their order. Those of a handler leave with its reply, and not after a refusal.
     ///
     /// # Panics
-    /// The request has an undo, or the ID is invalid.
+    /// The request has an undo or a timeout, or the ID is invalid.
     pub fn send(self) {
         self.send_after(Duration::ZERO);
     }
@@ -251,9 +251,10 @@ impl<S, I: Data, O: Data> RequestCall<S, I, O> {
     /// As for [`send`](Self::send).
     pub fn send_after(self, delay: Duration) {
         if self.has_own_timeout {
-            let name = &self.call.operation.key.name;
-            notice::warning_once(&format!(
-                "the timeout of {name} has no effect, because the request is only sent; await it, or remove the timeout"
+            let Operation { state, key, .. } = &self.call.operation;
+            state.refuse_option(format_args!(
+                "the timeout of {} has no effect, because the request is only sent; await it, or remove the timeout",
+                key.name
             ));
         }
         let request = self.change(|step| {

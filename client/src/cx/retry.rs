@@ -5,7 +5,8 @@ use std::time::Duration;
 use holdfast_proto::v1;
 use twox_hash::XxHash3_64;
 
-use crate::{notice, time::millis};
+use super::WorkflowState;
+use crate::time::millis;
 
 /// The age limit of a policy that only the number of attempts ends.
 const NEVER_MS: u64 = u64::MAX / 2;
@@ -162,15 +163,20 @@ impl Retry {
         matches!(self.0.give_up(), v1::GiveUp::Pause | v1::GiveUp::Compensate)
     }
 
-    pub(super) fn into_policy(self) -> v1::RetryPolicy {
-        let mut policy = self.0;
+    /// Refuses attempts and times that are added to `Retry::never()`.
+    pub(super) fn verify(&self, state: &WorkflowState) {
+        let policy = self.0;
         let has_times =
             policy.factor_percent > 0 || policy.cap_ms > 0 || policy.give_up_after_ms > 0;
         if policy.never && (policy.max_attempts > 1 || has_times) {
-            notice::warning_once(
-                "Retry::never() makes one attempt, whatever attempts and times are added to it; begin with Retry::default() to retry",
-            );
+            state.refuse_option(format_args!(
+                "Retry::never() makes one attempt, so it takes no attempts and no times; begin with Retry::default() to retry"
+            ));
         }
+    }
+
+    pub(super) fn into_policy(self) -> v1::RetryPolicy {
+        let mut policy = self.0;
         if policy.max_attempts > 0 && policy.give_up_after_ms == 0 {
             policy.give_up_after_ms = NEVER_MS;
         }

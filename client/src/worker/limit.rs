@@ -55,7 +55,8 @@ impl LimitSpec {
         })
     }
 
-    /// Admits up to this number of steps at once after a time with fewer steps. The default is 1.
+    /// Admits up to this number of steps at once after a time with fewer steps. The default is 1. A worker refuses to run
+    /// with a burst that has no [rate](Self::rate).
     ///
     /// One commit of the cluster admits at most this number of steps. To reach a high rate, set it to the number of steps
     /// in 50 ms or more.

@@ -93,8 +93,8 @@ pub struct Worker {
     app: Option<App>,
     grace: Duration,
     stuck: Stuck,
-    /// Names that were registered more than once.
-    duplicates: Vec<String>,
+    /// Why the worker cannot run, for example because a name is registered twice.
+    mistakes: Vec<String>,
 }
 
 show_fields!(Worker, |worker| queue: worker.registry.queue, name: worker.registry.name);
@@ -110,7 +110,7 @@ impl Worker {
             app: None,
             grace: Duration::from_secs(10),
             stuck: Stuck::Exit,
-            duplicates: Vec::new(),
+            mistakes: Vec::new(),
         }
     }
 
@@ -208,8 +208,8 @@ impl Worker {
         let spec = limit.spec.unwrap_or_default();
         if spec.rate_count == 0 && spec.burst > 0 && self.registry.guest.is_none() {
             // Guests check this when they are given the limit.
-            notice::warning(&format!(
-                "the burst of limit {name} has no effect without a rate"
+            self.mistakes.push(format!(
+                "the burst of limit {name} needs a rate; begin with LimitSpec::rate, or remove the burst"
             ));
         }
         if let Some(warning) = LimitSpec::explain_small_burst(name, &spec) {
@@ -292,7 +292,7 @@ impl Worker {
     fn register(mut self, name: &str, version: u32, registered: RegisteredWorkflow) -> Self {
         let (key, workflows) = ((name.to_owned(), version), &mut self.registry.workflows);
         if workflows.insert(key, registered).is_some() {
-            self.duplicates.push(format!("workflow {name}@v{version}"));
+            self.note_duplicate(&format!("workflow {name}@v{version}"));
         }
         self
     }
@@ -325,7 +325,7 @@ impl Worker {
         self.registry.step_outputs.insert(name.to_owned(), output);
         let steps = &mut self.registry.steps;
         if steps.insert(name.to_owned(), create).is_some() {
-            self.duplicates.push(format!("step {name}"));
+            self.note_duplicate(&format!("step {name}"));
         }
         self
     }
@@ -367,8 +367,9 @@ impl Worker {
     /// returns the others to the cluster.
     ///
     /// # Errors
-    /// Returns `Refused` if a name is registered twice or is invalid, and `NotAllowed` if the cluster does not accept the
-    /// API key, or if the key does not permit this work. Returns `Unavailable` if no node answers within 15 seconds after the
+    /// Returns `Refused` if a name is registered twice or is invalid, or if a limit has a burst without a rate. Returns
+    /// `NotAllowed` if the cluster does not accept the API key, or if the key does not permit this work.
+    /// Returns `Unavailable` if no node answers within 15 seconds after the
     /// start, or if the cluster is not formed by then. Later the worker tries for as long as it takes.
     pub async fn run(self) -> Result<(), ClientError> {
         self.run_until_signal().await
@@ -396,7 +397,7 @@ impl Worker {
     /// # Errors
     /// Returns the same errors as [`run`](Worker::run).
     pub async fn run_until(mut self, stop: impl Future<Output = ()>) -> Result<(), ClientError> {
-        if let Some(message) = self.explain_duplicate() {
+        if let Some(message) = self.first_mistake() {
             return Err(ClientError::Refused {
                 code: "HF3002".to_owned(),
                 message,
@@ -432,12 +433,15 @@ impl Worker {
         served
     }
 
-    /// Says which name is registered twice, if there is one. The worker then cannot run.
-    fn explain_duplicate(&self) -> Option<String> {
-        let duplicate = self.duplicates.first()?;
-        Some(format!(
+    fn note_duplicate(&mut self, duplicate: &str) {
+        self.mistakes.push(format!(
             "{duplicate} is registered twice in this worker; remove one of the two"
-        ))
+        ));
+    }
+
+    /// Says why the worker cannot run, if it cannot.
+    fn first_mistake(&self) -> Option<String> {
+        self.mistakes.first().cloned()
     }
 }
 

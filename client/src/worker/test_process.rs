@@ -25,7 +25,7 @@ pub(crate) struct Blueprint {
 impl Blueprint {
     /// Fails with the reason why the worker cannot run.
     pub(crate) fn of(worker: Worker) -> Result<Self, String> {
-        match worker.explain_duplicate() {
+        match worker.first_mistake() {
             Some(why) => Err(why),
             None => Ok(Self {
                 registry: Arc::new(worker.registry),

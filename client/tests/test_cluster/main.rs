@@ -14,7 +14,6 @@ mod entities;
 mod faults;
 mod folds;
 mod handlers;
-mod in_flight;
 mod limits;
 mod logs;
 mod many_steps;

@@ -1,13 +1,12 @@
 //! Options that contradict each other or have no effect are reported.
 
-use holdfast::{
-    Call, ClientError, Each, Found, GiveUp, LimitSpec, Probe, Request, Retry, Runs, Status,
-};
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use holdfast::{Call, ClientError, Each, GiveUp, LimitSpec, Request, Retry, Runs, Status};
 
 use super::*;
 
 const ONCE: Workflow<(), ()> = Workflow::new("once");
-const LOOK: Step<Probe<()>, Found<()>> = Step::new("look");
 
 type Options = fn(Call<(), ()>) -> Call<(), ()>;
 
@@ -72,60 +71,56 @@ async fn a_step_that_is_at_most_once_gets_one_warning_unless_its_policy_decides_
 }
 
 #[tokio::test]
-async fn an_option_of_a_step_that_another_one_overrules_gets_a_warning() {
-    let cases: [(&str, Options, &str); 3] = [
-        (
-            "probed",
-            |c| c.at_most_once().reconcile(LOOK),
-            "its probe decides",
-        ),
-        (
-            "unprobed",
-            |c| c.reconcile(LOOK).at_most_once(),
-            "its probe is never called",
-        ),
-        (
-            "never-thrice",
-            |c| c.retry(Retry::never().max_attempts(3)),
-            "makes one attempt",
-        ),
-    ];
-    for (name, options, warning) in cases {
-        let log = log_of_two_calls(name, options).await;
-        assert!(log.contains(warning), "{name}: {log}");
-    }
-}
-
-#[tokio::test]
-async fn the_timeout_of_a_request_that_is_only_sent_gets_a_warning() {
-    const RING: Request<(), ()> = Request::new("ring");
+async fn a_run_with_a_wrong_option_is_quarantined_and_completes_once_its_code_is_fixed() {
+    static IN_FLIGHT: AtomicU32 = AtomicU32::new(0);
     let function = async |cx: Cx, (): ()| {
-        cx.request("door", RING, ()).timeout(DAY).send();
+        let naps = [cx.sleep(DAY), cx.sleep(DAY)];
+        let limit = IN_FLIGHT.load(Ordering::Relaxed);
+        cx.branches(naps).max_in_flight(limit).await?;
         Ok(())
     };
-    let log = log_of("ringing", function).await;
-    assert!(
-        log.contains("the timeout of request.ring has no effect"),
-        "{log}"
-    );
+    let cluster = TestCluster::new();
+    let client = cluster.client();
+    let worker = Worker::new(&client, "once").workflow(ONCE, function);
+    cluster.spawn(worker).await;
+    let run = client.start(ONCE, "naps", ()).await.unwrap();
+    let reason = run.result_unless_held().await.unwrap_err().to_string();
+    assert!(reason.contains("max_in_flight is 0"), "{reason}");
+    IN_FLIGHT.store(1, Ordering::Relaxed);
+    run.resume().await.unwrap();
+    run.result_unless_held().await.unwrap();
 }
 
 #[tokio::test]
-async fn options_of_clients_and_workers_that_have_no_effect_get_warnings() {
-    logs::capture();
+async fn a_start_with_the_id_of_a_signal_but_no_signal_is_refused() {
+    const RING: Request<(), ()> = Request::new("ring");
     let (_cluster, client) = order_cluster().await;
-    let start = client.start(ORDER, "order-1", "ada".to_owned());
-    start.signal_id("click-1").await.unwrap();
-    client.runs().parent("").page().await.unwrap();
-    drop(orders(&client).limit("desk", LimitSpec::with_concurrency(1).burst(5)));
-    let log = logs::lines_of("").join("\n");
-    for warning in [
-        "has the ID of a signal, but no signal",
-        "such a filter matches all runs",
-        "the burst of limit desk has no effect",
-    ] {
-        assert!(log.contains(warning), "{warning} is not in: {log}");
+    let start = || {
+        let start = client.start(ORDER, "order-1", "ada".to_owned());
+        start.signal_id("click-1")
+    };
+    let alone = start().await.unwrap_err().to_string();
+    let with_request = start().request(RING, ()).await.unwrap_err().to_string();
+    for why in [alone, with_request] {
+        assert!(why.contains("add the signal, or remove the ID"), "{why}");
     }
+    assert!(client.runs().page().await.unwrap().unwrap().is_empty());
+}
+
+#[tokio::test]
+async fn a_list_with_an_empty_filter_is_refused() {
+    let (_cluster, client) = order_cluster().await;
+    let why = client.runs().parent("").page().await.unwrap_err();
+    assert!(why.to_string().contains("leave the filter out"), "{why}");
+}
+
+#[tokio::test]
+#[should_panic(expected = "the burst of limit desk needs a rate")]
+async fn a_worker_with_a_burst_but_no_rate_does_not_run() {
+    let cluster = TestCluster::new();
+    let limit = LimitSpec::with_concurrency(1).burst(5);
+    let worker = orders(&cluster.client()).limit("desk", limit);
+    cluster.spawn(worker).await;
 }
 
 #[tokio::test]

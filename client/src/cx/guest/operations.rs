@@ -150,12 +150,17 @@ impl StepRequest {
             .with(self.key_name, Call::key_name)
             .with_if(self.movable, Call::movable)
             .with_if(self.at_most_once, Call::at_most_once);
-        open(call.change(|step| set_typed_options(step, self.output, self.undo, self.reconcile)))
+        open(
+            call.change(|step| {
+                set_typed_options(state, step, self.output, self.undo, self.reconcile)
+            }),
+        )
     }
 }
 
 /// Sets the options that have types in Rust.
 fn set_typed_options(
+    state: &WorkflowState,
     step: &mut v1::StepIntent,
     output: Option<Shape>,
     undo: Option<String>,
@@ -164,7 +169,7 @@ fn set_typed_options(
     step.output_shape = output.map_or_default(|shape| shape.text());
     step.undo = undo.unwrap_or_default();
     if let Some(probe) = probe {
-        certainty::set(step, v1::Certainty::Reconcile);
+        certainty::set(state, step, v1::Certainty::Reconcile);
         step.probe = probe;
     }
 }
@@ -186,7 +191,7 @@ impl MapRequest {
                     .heartbeat_ms
                     .map_or(0, |time| millis(time.into()).max(1));
                 step.movable = self.movable;
-                set_typed_options(step, self.output, self.undo, self.reconcile);
+                set_typed_options(state, step, self.output, self.undo, self.reconcile);
             });
         if self.settle {
             open(map.settle())

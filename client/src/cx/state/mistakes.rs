@@ -1,6 +1,9 @@
-//! Reports mistakes of a function that do not stop its run, and finds signals that a function in Rust overlooks.
+//! Reports mistakes of a function, and finds signals that a function in Rust overlooks.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
 
 use holdfast_proto::v1::{self, intent, outcome};
 
@@ -73,6 +76,15 @@ impl WorkflowState {
         let run = &self.run;
         notice::rule_broken(run, &format!("run {run}: {left_out}: {reason}"));
         inner.findings.warn(v1::Warning { left_out, reason });
+    }
+
+    /// Refuses an option that cannot have its effect. Earlier releases have only warned, so a replay goes on as they did.
+    ///
+    /// # Panics
+    /// The function is past the recorded part of its journal. The node then quarantines the run with this text.
+    pub(in crate::cx) fn refuse_option(&self, why: fmt::Arguments<'_>) {
+        let has_passed = self.inner.borrow().journal.has_passed();
+        assert!(has_passed, "{why}");
     }
 
     pub(crate) fn fail_tests(&self, why: String) {

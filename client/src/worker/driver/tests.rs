@@ -15,6 +15,7 @@ mod recovery;
 mod replays;
 mod undo;
 mod waits;
+mod wrong_options;
 
 use std::time::Duration;
 

@@ -564,3 +564,31 @@ async fn a_worker_ends_if_it_registers_a_name_that_no_node_accepts() {
         "{error}"
     );
 }
+
+/// Runs in a process of its own, which has no subscriber for events. The next test starts it.
+#[tokio::test]
+#[ignore = "started by another test"]
+async fn a_worker_whose_node_speaks_only_older_protocols() {
+    let mut node = Node::start().await;
+    let running = RunningWorker::start(worker(&node.client().await, async |_, n| Ok(n)));
+    let older = node.attached().await;
+    let hello = &older.hello;
+    older.send(To::Refused(wire::Refused {
+        code: "HF5003".to_owned(),
+        message: format!(
+            "this node speaks protocols 1 to 8, the worker {} to {}",
+            hello.protocol_min, hello.protocol_max
+        ),
+    }));
+    let upgraded = node.welcomed(3).await;
+    tokio::join!(running.end(), answer_until_goodbye(upgraded));
+}
+
+#[test]
+fn a_worker_says_that_an_older_node_refuses_it_and_attaches_after_the_upgrade() {
+    let test = "connections::a_worker_whose_node_speaks_only_older_protocols";
+    let output = in_own_process(test).output().unwrap();
+    let log = String::from_utf8(output.stderr).unwrap();
+    let notice = "the node refused this worker: [HF5003] this node speaks protocols 1 to 8, the worker 9 to 9";
+    assert!(output.status.success() && log.contains(notice), "{log}");
+}
