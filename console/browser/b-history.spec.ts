@@ -107,10 +107,3 @@ test('a busy day with many workflows is readable on a phone and on a desktop, in
   await chart(page).press('PageDown');
   await expectGoodLooks(page, 'history', chart(page));
 });
-
-test('a cluster that does not count yet says so, instead of showing an empty chart', async ({ page }) => {
-  await serveChanged(page, () => ({ counting: false, counts: [] }));
-  await page.goto(shop.api);
-  await expect(page.getByText('The cluster begins to count ended runs')).toBeVisible();
-  await expect(chart(page)).toHaveCount(0);
-});

@@ -63,14 +63,13 @@ export async function checkRuns(target: Target, others: number[], signal: AbortS
     for (const { run_id, error, expected, got } of page.diverging) {
       misfits.push({ id: run_id, why: error ?? `The journal has ${expected}, but the code asks for ${got}` });
     }
-    // Nodes of an older release check only journals.
-    for (const { kind, owner, name, message, also_now } of page.unreadable_values ?? []) {
+    for (const { kind, owner, name, message, also_now } of page.unreadable_values) {
       const why = `${kind.replace('_', ' ')}${name ? ` ${name}` : ''}: ${message}`;
       if (kind === 'schedule_input') warnings.add(`${why} (${owner})`);
       else if (also_now) warnings.add(`${why} (also with the current code)`);
       else misfits.push({ id: owner, why });
     }
-    for (const effect of Object.keys(page.option_effects ?? {})) warnings.add(effect);
+    for (const effect of Object.keys(page.option_effects)) warnings.add(effect);
     replayed += Number(page.replayed);
     page_token = page.next_page_token;
   } while (page_token && !signal.aborted);

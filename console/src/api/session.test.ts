@@ -11,14 +11,22 @@ import {
   sessionState,
 } from './session';
 
-const session: Session = { token: 'hs_1', key: 'ada', role: 'admin', payloads: true };
+const session: Session = {
+  token: 'hs_1',
+  key: 'ada',
+  role: 'admin',
+  payloads: true,
+  person: null,
+  display_name: null,
+  grants: [{ role: 'admin', workflows: [], payloads: true }],
+};
 
 beforeEach(() => {
   sessionState.value = { required: true, session, decoder: null };
 });
 
 test('the user signs in again after the key was revoked', () => {
-  expect(authorization(currentToken())).toEqual({ authorization: 'Bearer hs_1' });
+  expect(authorization(currentToken())).toEqual({ 'holdfast-session': 'hs_1' });
   endIfRefused('HF4006', 'hs_1'); // The role does not permit a request. The session goes on.
   expect(needsSignIn.value).toBe(false);
   endIfRefused('HF4005', 'hs_1', 'the API key ada was revoked');
@@ -59,11 +67,4 @@ test('a person has the strongest role that names a workflow', () => {
   expect([permits('operator', 'order'), seesPayloads('order')]).toEqual([true, true]);
   expect([permits('operator', 'refund'), seesPayloads('refund')]).toEqual([false, false]);
   expect([permits('operator'), permits('admin')]).toEqual([true, false]);
-});
-
-test('the token leaves Authorization to a proxy only once all nodes know the other header', () => {
-  sessionState.value = { ...sessionState.value, own_header: false };
-  expect(authorization('hs_1')).toEqual({ authorization: 'Bearer hs_1' });
-  sessionState.value = { ...sessionState.value, own_header: true };
-  expect(authorization('hs_1')).toEqual({ 'holdfast-session': 'hs_1' });
 });

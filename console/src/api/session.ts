@@ -13,16 +13,16 @@ export interface Grant {
   payloads: boolean;
 }
 
-/** As in the API. Older nodes lack the optional fields. */
+/** As in the API. */
 export interface Session extends Omit<Grant, 'workflows'> {
   token: string;
   /** The name of the API key, or the name under which the cluster records the person. */
   key: string;
   /** The person whom the provider has verified. */
-  person?: string | null;
-  display_name?: string | null;
+  person: string | null;
+  display_name: string | null;
   /** The strongest one comes first. */
-  grants?: Grant[];
+  grants: Grant[];
 }
 
 /** The provider of OpenID Connect. */
@@ -38,13 +38,11 @@ export interface SessionState {
   /** Whether requests without a session are refused. */
   required: boolean;
   session: Session | null;
-  /** Why the last session has ended, or why a sign-in has failed. Older nodes do not say it. */
+  /** Why the last session has ended, or why a sign-in has failed. */
   ended?: string | null;
   /** The URL that decodes payloads. */
   decoder: string | null;
   provider?: Provider | null;
-  /** Whether all nodes accept the token in a header of its own. */
-  own_header?: boolean;
 }
 
 export const sessionState = signal<SessionState>({ required: false, session: null, decoder: null });
@@ -68,7 +66,7 @@ export function seesPayloads(workflow: string): boolean {
 }
 
 function grantFor(session: Session, workflow: string | undefined): Omit<Grant, 'workflows'> | undefined {
-  if (!workflow || !session.grants) return session;
+  if (!workflow) return session;
   return session.grants.find(({ workflows }) => !workflows.length || workflows.includes(workflow));
 }
 
@@ -80,11 +78,8 @@ export function currentToken(): string | undefined {
 }
 
 export function authorization(token: string | undefined): Record<string, string> {
-  if (!token) return {};
   // A proxy may need `Authorization` for itself.
-  return sessionState.peek().own_header
-    ? { 'holdfast-session': token }
-    : { authorization: `Bearer ${token}` };
+  return token ? { 'holdfast-session': token } : {};
 }
 
 /** Ends the session if a request with this token was refused because of it. By then the page may have another session. */

@@ -17,7 +17,7 @@ export async function restoreSession(): Promise<boolean> {
   try {
     state = await send<SessionState>('get', PATH, {});
   } catch {
-    // Either the node is of an older release, or it is down. Then the first refused request asks the user to sign in.
+    // The node is down. The first refused request asks the user to sign in.
     return false;
   }
   const isOutdated = sessionState.peek().session !== before.session;

@@ -9,13 +9,12 @@ import { perform } from './notice';
 export function Account() {
   const { session, provider } = sessionState.value;
   if (!session) return null;
-  const { key, role, grants } = session;
+  const { key, grants } = session;
   const person = session.display_name ?? session.person;
   const result = person && provider ? `Signed out of Holdfast, but not of ${provider.label}.` : 'Signed out.';
   return (
     <p class="account">
-      <strong>{person ?? `Key ${key}`}</strong>{' '}
-      <span class="faint">{grants?.map(grantText).join(', ') ?? role}</span>{' '}
+      <strong>{person ?? `Key ${key}`}</strong> <span class="faint">{grants.map(grantText).join(', ')}</span>{' '}
       <Button
         class="quiet"
         aria-label={`Sign out ${person ?? key}`}

@@ -37,7 +37,7 @@ const COLUMNS: Column<DeadLetter>[] = [
   {
     name: 'Refusal',
     kind: 'long',
-    cell: ({ version, code, message, lasting_steps, leftovers = [], automatic_retry }) => (
+    cell: ({ version, code, message, lasting_steps, leftovers, automatic_retry }) => (
       <>
         <p class="detail">
           v{version} <code>{code}</code> {withoutDetails(message)}
@@ -117,7 +117,7 @@ async function reportOutcome(letter: DeadLetter) {
   refreshReads();
 }
 
-function RetryEffects({ letter: { target_run_id, lasting_steps, leftovers = [] } }: { letter: DeadLetter }) {
+function RetryEffects({ letter: { target_run_id, lasting_steps, leftovers } }: { letter: DeadLetter }) {
   if (target_run_id) {
     return (
       <p>It is sent to {target_run_id} again. If that run does not take it, it becomes a new dead letter.</p>

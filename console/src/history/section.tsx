@@ -5,7 +5,7 @@ import type { RunHistory } from '../api/types';
 import { useRead } from '../api/use-read';
 import { Button } from '../components/button';
 import { Checkbox } from '../components/fields';
-import { Empty, Loaded } from '../components/loaded';
+import { Loaded } from '../components/loaded';
 import { Section } from '../components/section';
 import { intervalsOf, type Period, spanText, wholeSpan } from '../lib/cluster/history';
 import { href, pathWith } from '../lib/links/base-path';
@@ -62,15 +62,7 @@ export function RunHistorySection() {
   return (
     <Section title="Ended runs" aside={controls}>
       <Loaded reading={history} what="the chart">
-        {(data) =>
-          data.counting ? (
-            <History key={choice.period} history={data} {...choice} isTable={isTable} />
-          ) : (
-            <Empty>
-              The cluster begins to count ended runs when all of its nodes have release 0.3.0 or a later one.
-            </Empty>
-          )
-        }
+        {(data) => <History key={choice.period} history={data} {...choice} isTable={isTable} />}
       </Loaded>
     </Section>
   );

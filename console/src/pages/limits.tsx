@@ -121,8 +121,6 @@ function LimitDialog({ limit }: { limit: Limit | undefined }) {
     const name = limit?.name ?? textOf(form, 'name');
     const rate = textOf(form, 'rate') || null;
     const concurrency = integer('concurrency');
-    // Nodes of earlier releases refuse the field.
-    const scope = isForCluster && { whole_cluster: true };
     const isRemoved = limit && !rate && !concurrency;
     return perform(
       `save limit ${name}`,
@@ -133,7 +131,7 @@ function LimitDialog({ limit }: { limit: Limit | undefined }) {
               'put',
               '/limits/{name}',
               { name },
-              { rate, burst: integer('burst'), concurrency, ...scope },
+              { rate, burst: integer('burst'), concurrency, whole_cluster: isForCluster },
             ),
       () => `${isRemoved ? 'Removed' : 'Saved'} limit ${name}.`,
     ).finally(refreshReads);

@@ -44,8 +44,6 @@ import { isOverdue, scheduleHref } from '../lib/schedules/schedules';
 import '../style/causes.css';
 
 const runsShown = () => (isPhone.value ? 3 : 6);
-/** During an upgrade, the page may switch to a node that does not count retrying runs. */
-const UNKNOWN = { count: 0, exact: false };
 const OVERDUE_SCHEDULES_MAX = 100;
 const SCHEDULES_INTERVAL_MS = 15_000;
 
@@ -140,7 +138,7 @@ function RecentFailures() {
 }
 
 /** A line for each schedule that starts no runs, for each workflow whose runs all fail, and for each one that no worker has. */
-function useFailureItems({ failing_workflows, missing_workflows = [] }: Overview) {
+function useFailureItems({ failing_workflows, missing_workflows }: Overview) {
   const schedules = useRead(
     '/schedules',
     { overdue: true, page_size: OVERDUE_SCHEDULES_MAX },
@@ -198,7 +196,7 @@ function Summary({ overview, causes }: { overview: Overview; causes: Causes | un
   const others =
     useFailureItems(overview).length + overview.workflows.filter((version) => version.stranded).length;
   const open = sum(OPEN_STATUSES.map((status) => toNumber(overview.open_runs[status])));
-  const { retrying = UNKNOWN, missing_workflows: missing = [] } = overview;
+  const { retrying, missing_workflows: missing } = overview;
   const warnings = useWarnings();
   const unserved = sum(
     [...missing, ...overview.workflows.filter(({ stranded }) => stranded)].map(({ open_runs }) =>
@@ -285,7 +283,7 @@ function NeedsAttention({ overview }: { overview: Overview }) {
   );
 }
 
-function OpenRuns({ overview: { open_runs, retrying = UNKNOWN } }: { overview: Overview }) {
+function OpenRuns({ overview: { open_runs, retrying } }: { overview: Overview }) {
   return (
     <ul class="counts" aria-label="Open runs by status">
       <Count status="retrying" runs={retrying} />

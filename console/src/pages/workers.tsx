@@ -184,7 +184,7 @@ function WorkerStatus({ worker }: { worker: Worker }) {
   if (!worker.connected) return <Badge icon="alert" tone="error" label="Disconnected" />;
   if (worker.stalled) return <Badge icon="alert" tone="error" label="Stalled" />;
   if (worker.failing) return <Badge icon="alert" tone="error" label="Failing" />;
-  if (worker.failing_steps?.length) {
+  if (worker.failing_steps.length) {
     return <Badge icon="alert" tone="error" label={`Failing at ${worker.failing_steps.join(', ')}`} />;
   }
   return <Badge label="Connected" />;

@@ -5,8 +5,7 @@ import { Section } from '../components/section';
 import { Until } from '../components/time';
 
 export function DelayedRequests({ run: { id, delayed_requests } }: { run: Run }) {
-  // Nodes of an older release send none.
-  if (!delayed_requests?.length) return null;
+  if (!delayed_requests.length) return null;
   return (
     <Section title="Requests for later">
       <ul class="lines">

@@ -5,8 +5,7 @@ import { Section } from '../components/section';
 import { plural } from '../lib/format/text';
 import { runsHref } from '../lib/lists/filters';
 
-/** Nodes of an older release send no losses. */
-export function Losses({ run: { id, losses = [] } }: { run: Run }) {
+export function Losses({ run: { id, losses } }: { run: Run }) {
   const lost = losses.filter(({ dropped }) => dropped > 0);
   return (
     <>

@@ -4,8 +4,7 @@ import { Section } from '../components/section';
 import { countsText } from '../lib/run/requests';
 
 export function OpenRequests({ run: { open_requests } }: { run: Run }) {
-  // Nodes of an older release send none.
-  if (!open_requests?.length) return null;
+  if (!open_requests.length) return null;
   return (
     <Section title="Open requests">
       <ul class="lines">

@@ -55,7 +55,7 @@ export function RestartDialog({ run: { id, status }, rows, entry }: Props) {
       {isRefused && <p class="restart-effects">This is not possible: {preview.error?.message}.</p>}
       {choice && !isRefused && (
         <Loaded reading={preview} what="what runs again">
-          {({ repeated, incomplete, kept_child_runs, open_child_runs, leftovers = [] }) => (
+          {({ repeated, incomplete, kept_child_runs, open_child_runs, leftovers }) => (
             <div class="restart-effects">
               <p>{repeated.length ? 'These steps run again:' : 'No step runs again.'}</p>
               <ul>

@@ -13,9 +13,8 @@ import { stringify } from '../lib/format/json';
 import { capitalize } from '../lib/format/text';
 import { inheritanceText, isForgotten } from '../lib/run/leftovers';
 
-/** Nodes of an older release send no leftovers. */
 export function SecondTry({ run }: { run: Run }) {
-  const { unmatched, leftovers = [] } = run;
+  const { unmatched, leftovers } = run;
   // An open dialog closes if somebody else has decided, and the run is paused for its next call.
   if (unmatched) return <Unmatched key={stringify(unmatched)} run={run} call={unmatched} />;
   if (!leftovers.length) return null;

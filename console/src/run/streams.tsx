@@ -64,7 +64,7 @@ export function Streams({ run }: { run: Run }) {
   );
 }
 
-/** The rest of the page reports a lost connection and a deleted run. Nodes of an older release have no streams. */
+/** The rest of the page reports a lost connection and a deleted run. */
 function isFault(error: Error | undefined): error is ApiError {
   return error instanceof ApiError && !error.isRetryable && error.code !== NOT_FOUND;
 }

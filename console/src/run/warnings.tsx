@@ -5,8 +5,7 @@ import { Section } from '../components/section';
 import { capitalize } from '../lib/format/text';
 
 export function Warnings({ run: { warnings, entity } }: { run: Run }) {
-  // Nodes of an older release send none.
-  if (!warnings?.length) return null;
+  if (!warnings.length) return null;
   const isRefusal = (what: string) =>
     what.startsWith('sent request ') || (entity && what.startsWith('request '));
   return (

@@ -70,12 +70,6 @@ interface SeriesProps {
 }
 
 function Series({ history, period, isTable, chosen, choose }: SeriesProps) {
-  if (!history.recording)
-    return (
-      <Empty>
-        The cluster begins to record durations when all of its nodes have release 0.6.0 or a later one.
-      </Empty>
-    );
   const rows = rowsOf(history).filter(({ total }) => total.count > 0);
   const shown = rows.find(({ key }) => key === chosen) ?? mostTelling(rows);
   if (!shown) return <Empty>No run and no step has ended in the last {period}.</Empty>;

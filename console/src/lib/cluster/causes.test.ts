@@ -99,9 +99,9 @@ test('retried causes come first, old ones stay, and marked or restarted ones are
   const errors = [
     { cause: 'old', open: 0, retrying: 0, last: at(0), mark: 'none' },
     { cause: 'declined', open: 0, retrying: 0, last: at(0), mark: 'expected' },
-    { cause: null, open: 0, retrying: 0, last: at(59 * MINUTE) },
-    { cause: 'paused', open: 2, retrying: 0, last: at(0) },
-    REFUSED,
+    { cause: null, open: 0, retrying: 0, last: at(59 * MINUTE), mark: 'none' },
+    { cause: 'paused', open: 2, retrying: 0, last: at(0), mark: 'none' },
+    { ...REFUSED, mark: 'none' },
   ];
   const causes = currentCauses({ errors } as ErrorReport);
   expect(causes.map(({ cause }) => cause)).toEqual(['refused', 'paused', 'old']);

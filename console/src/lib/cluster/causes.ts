@@ -14,8 +14,7 @@ const REMEMBERED_FOR_MS = 10 * 60_000;
 /** So many runs of a cause are followed. They are looked for among four times as many. */
 const FOLLOWED_MAX = 500;
 
-/** Nodes before release 0.6.0 have no marks. */
-export function isMarked({ mark = 'none' }: Partial<Pick<Cause, 'mark'>>): boolean {
+export function isMarked({ mark }: Pick<Cause, 'mark'>): boolean {
   return mark !== 'none';
 }
 

@@ -5,8 +5,7 @@ import { listOf, plural, toNumber } from '../format/text';
 /** The data of the demo is thrown away, and its leaders are killed on purpose. */
 const EXPECTED_IN_DEMO = ['no_backup', 'leader_changes'];
 
-/** Nodes of earlier releases have no warnings. */
-export function warningsOf({ warnings = [], demo }: Cluster): ClusterWarning[] {
+export function warningsOf({ warnings, demo }: Cluster): ClusterWarning[] {
   return warnings.filter(({ kind }) => !(demo && EXPECTED_IN_DEMO.includes(kind)));
 }
 

@@ -13,7 +13,7 @@ export function joinWorkers(sessions: Worker[]): Worker[] {
     leaving: a.leaving || b.leaving,
     stalled: a.stalled || b.stalled,
     failing: a.failing || b.failing,
-    failing_steps: [...new Set([a, b].flatMap((session) => session.failing_steps ?? []))],
+    failing_steps: [...new Set([a, b].flatMap((session) => session.failing_steps))],
     last_beat: earlier(a.last_beat, b.last_beat),
     attempts: addKnown(a.attempts, b.attempts),
     holding: a.holding + b.holding,
@@ -27,7 +27,7 @@ export function joinQueues(parts: Queue[]): Queue[] {
   return joinBy(parts, 'name', (a, b) => ({
     ...(b.workers > a.workers ? b : a),
     depth: add(a.depth, b.depth),
-    largest_tenants: [a, b].flatMap((part) => part.largest_tenants ?? []),
+    largest_tenants: [a, b].flatMap((part) => part.largest_tenants),
     local_steps: add(a.local_steps, b.local_steps),
     steps_at_limits: add(a.steps_at_limits, b.steps_at_limits),
     places_in_use: a.places_in_use && b.places_in_use ? add(a.places_in_use, b.places_in_use) : null,
@@ -35,8 +35,7 @@ export function joinQueues(parts: Queue[]): Queue[] {
   })).sort((a, b) => Number(b.depth !== '0') - Number(a.depth !== '0'));
 }
 
-/** Nodes of earlier releases report none. */
-export function largestTenants({ largest_tenants = [] }: Queue): { tenant: string; depth: number }[] {
+export function largestTenants({ largest_tenants }: Queue): { tenant: string; depth: number }[] {
   const parts = largest_tenants.map(({ tenant, depth }) => ({ tenant, depth: toNumber(depth) }));
   const tenants = joinBy(parts, 'tenant', (a, b) => ({ ...a, depth: a.depth + b.depth }));
   return tenants.sort((a, b) => b.depth - a.depth).slice(0, TENANTS_SHOWN);

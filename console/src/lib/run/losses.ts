@@ -1,7 +1,7 @@
 /** Words for what runs keep as dead letters, or have dropped. */
 import { joined, plural } from '../format/text';
 
-/** `2 dead letters · 1 loss`. Empty without any, and for a node of a release that does not count them. */
+/** `2 dead letters · 1 loss`. Empty without any. */
 export function lossesText({ dead_letters, dropped }: { dead_letters: number; dropped: number }): string {
   return joined([
     dead_letters > 0 && plural(dead_letters, 'dead letter'),

@@ -66,7 +66,7 @@ test('a new schedule needs only a name, a workflow and times', () => {
   });
 });
 
-test('a new schedule has the field for a tenant only if it has one, because nodes of 0.3.0 refuse it', () => {
-  expect(creationOf('daily', { ...DAILY, tenant: ' ' })).not.toHaveProperty('tenant');
+test('a new schedule has no tenant if the field is blank', () => {
+  expect(creationOf('daily', { ...DAILY, tenant: ' ' })).toHaveProperty('tenant', null);
   expect(creationOf('daily', DAILY)).toHaveProperty('tenant', 'acme');
 });

@@ -89,8 +89,7 @@ function timingOf(definition: Definition): Changes {
 }
 
 export function creationOf(name: string, definition: Definition): Body<'post', '/schedules'> {
-  // Nodes of 0.3.0 refuse the field, even if it is empty.
-  return Object.assign({ name }, ...partsOf(definition).filter((part) => part.tenant !== null));
+  return Object.assign({ name }, ...partsOf(definition));
 }
 
 /** Only what the user has changed. So it overwrites neither what others change meanwhile, nor an input that a codec has encoded. */
