@@ -274,7 +274,7 @@ class PositionGone(ClientError):
 
 
 class HostError(RuntimeError):
-    """The program `holdfast-host` is missing, belongs to another release, or has ended."""
+    """The program `holdfast-host` is missing, is too old, or has ended."""
 
 
 class Unsure(Exception):

@@ -538,7 +538,6 @@ def fake_host(folder: Path, output: bytes) -> str:
 
 
 def test_a_missing_older_or_foreign_host_is_named_with_the_line_that_needs_it(node: Node) -> None:
-    hello = json.dumps({"call": {"hello": {"protocols": [0], "version": "0.1.0"}}}).encode()
     program = node.write('hf.serve(hf.Step("one", lambda: 1), queue="q")  # here')
 
     def message(**variables: str) -> str:
@@ -549,8 +548,14 @@ def test_a_missing_older_or_foreign_host_is_named_with_the_line_that_needs_it(no
 
     assert "holdfast-host is neither in" in message(HOLDFAST_HOST="", PATH="/nowhere")
     assert "the host /nowhere cannot be started: No such file" in message(HOLDFAST_HOST="/nowhere")
-    older = fake_host(node.folder, len(hello).to_bytes(4, "big") + hello)
-    assert f"the host {older} has version 0.1.0" in message(HOLDFAST_HOST=older)
+    for fields, problem in [
+        ({"version": "0.2.0", "protocols": [1]}, "which does not speak protocol 2"),
+        ({"version": "0.3.0", "protocols": [1, 2]}, "but this package needs 0.6.0 or later"),
+        ({"version": "0.5.0", "protocols": [1, 2], "features": ["look_ahead"]}, "but this package needs 0.6.0"),
+    ]:
+        hello = json.dumps({"call": {"hello": fields}}).encode()
+        older = fake_host(node.folder, len(hello).to_bytes(4, "big") + hello)
+        assert f"the host {older} has version {fields['version']}, {problem}" in message(HOLDFAST_HOST=older)
     assert "does not answer as holdfast-host does" in message(HOLDFAST_HOST=fake_host(node.folder, b"usage: host\n"))
     assert "HOLDFAST_KEY" in message(HOLDFAST_KEY="not a key")
 

@@ -65,7 +65,7 @@ class Host:
         process = SimpleNamespace(stdin=stdin, stdout=stdout, kill=self.to_guest.close, wait=lambda: 0)
         with monkeypatch.context() as patch:
             patch.setattr(subprocess, "Popen", lambda *_, **__: process)
-            patch.setattr(Pipe, "_choose_protocol", lambda pipe: pipe._calls.clear())
+            patch.setattr(Pipe, "_greet", lambda pipe: pipe._calls.clear())
             self.pipe = Pipe(has_codec=False)
         self.guest = Guest(self.pipe)
         self.guest.registries.append(

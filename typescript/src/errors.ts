@@ -59,7 +59,6 @@ export function brand(errorClass: abstract new (...args: never[]) => Error, name
  * });
  * ```
  */
-// biome-ignore lint/suspicious/noUnsafeDeclarationMerging: the merged property is optional
 export class Fail extends Error {
   static {
     brand(Fail, "Fail");
@@ -67,6 +66,8 @@ export class Fail extends Error {
 
   /** A short name of the cause for programs, such as `CARD_DECLINED`. */
   readonly code: string;
+  /** Up to 1 KiB of JSON for programs, such as the amount that is missing. A codec encodes neither this nor the message. */
+  declare readonly details?: unknown;
 
   /**
    * @param code A short name of the cause for programs.
@@ -82,14 +83,6 @@ export class Fail extends Error {
     if (details !== undefined && !(options instanceof Error)) setDetails(this, details);
   }
 }
-
-// Subclasses that were written for release 0.3.0 may have `details` of their own. Only if the property comes from a mapped
-// type, they can declare it as a field or as a getter, and with or without `override`.
-/**
- * The property `details` has up to 1 KiB of JSON for programs, such as the amount that is missing. A codec encodes neither
- * this nor the message.
- */
-export interface Fail extends Readonly<Partial<Record<"details", unknown>>> {}
 
 /** A step has failed, and is not retried any more. */
 export class StepFailed extends Fail {
@@ -229,7 +222,7 @@ export class Stopped extends Error {
   }
 }
 
-/** The program `holdfast-host` is missing, belongs to another release, or has ended. */
+/** The program `holdfast-host` is missing, is too old, or has ended. */
 export class HostError extends Error {
   static {
     brand(HostError, "HostError");

@@ -58,16 +58,6 @@ test("a property that is only named details is not sent", async () => {
   assert.ok(cluster.records.some(({ message }) => message.startsWith("Declined arrives without details")));
 });
 
-test("a subclass with a getter named details sends them only if it passes details on", async () => {
-  class Declined extends Fail {
-    get details() {
-      return DETAILS;
-    }
-  }
-  assert.equal((await failureOf(new Declined("NO_FUNDS"))).details, undefined);
-  assert.deepEqual((await failureOf(new Declined("NO_FUNDS", "", { details: DETAILS }))).details, DETAILS);
-});
-
 test("a refusal has its details", async () => {
   const ask = request<number, void>("ask");
   const run = await cluster.run(async (cx) => {

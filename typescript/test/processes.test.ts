@@ -114,7 +114,7 @@ describe("a worker", { concurrency: 3 }, () => {
     assertNames(worker.output, "executes\\] this step blocks the event loop at PLACE", "execSync(");
   });
 
-  for (const fault of ["is older", "cannot listen", "cannot be reached"]) {
+  for (const fault of ["cannot listen", "cannot be reached"]) {
     test(`warns and keeps its leases without a Unix socket, if its host ${fault}`, async (t) => {
       const worker = await WorkerProgram.start(t, {}, withFaultyHost(fault));
       assert.match(worker.output, /steps are slower, because the host has no channel for a watchdog/);
@@ -312,7 +312,7 @@ describe("a worker", { concurrency: 3 }, () => {
 
 const steps = [step("one", () => 1)];
 
-test("a host that is missing or is another program is named, and so is a refusal of the cluster", async (t) => {
+test("a host that is missing, older or another program is named, and so is a refusal of the cluster", async (t) => {
   await assert.rejects(startWorker({ queue: "", steps, client: node.client }), { name: "ClientError" });
   await assert.rejects(startWorker({ queue: "q", steps, ifStuck: "wait" as "exit" }), /use "exit" or "goOn"/);
   const original = process.env.HOLDFAST_HOST;
@@ -321,13 +321,18 @@ test("a host that is missing or is another program is named, and so is a refusal
     writeFileSync(join(node.folder, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
     return join(node.folder, name);
   };
-  const hello = JSON.stringify({ call: { hello: { protocols: [1], version: "0.2.0" } } });
+  const greeting = (version: string, fields: object) => {
+    const hello = JSON.stringify({ call: { hello: { version, ...fields } } });
+    return script(version, `printf '\\0\\0\\0\\${hello.length.toString(8)}%s' '${hello}'; exec cat`);
+  };
   const hosts: [path: string, problem: RegExp][] = [
     [join(node.folder, "missing"), /cannot be started \(ENOENT\)/],
     [join(script("file", ""), "below"), /cannot be started \(ENOTDIR\)/],
     [script("talks", "echo hello there; exec cat"), /does not answer as holdfast-host does/],
     [script("ends", "exit 3"), /does not answer as holdfast-host does/],
-    [script("old", `printf '\\0\\0\\0\\${hello.length.toString(8)}%s' '${hello}'; exec cat`), /has version 0.2.0/],
+    [greeting("0.2.0", { protocols: [1] }), /has version 0.2.0, which does not speak protocol 2/],
+    [greeting("0.3.0", { protocols: [1, 2] }), /has version 0.3.0, but this package needs 0.6.0 or later/],
+    [greeting("0.5.0", { protocols: [1, 2], features: ["watchdog"] }), /has version 0.5.0, but .* needs 0.6.0/],
   ];
   for (const [path, problem] of hosts) {
     process.env.HOLDFAST_HOST = path;

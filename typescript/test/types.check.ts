@@ -400,19 +400,10 @@ export async function anItemHasTheTypeOfTheElementsOfItsList(client: Client): Pr
   await client.start(count, "k~1", [], { serialKey: "k", overlap: { debounce: "2s" } });
 }
 
-export function aSubclassOfFailMayHaveItsOwnDetails(): Fail[] {
-  class WithField extends Fail {
-    details = ["card"];
-  }
-  class WithGetter extends Fail {
-    get details(): string {
-      return this.code;
-    }
-  }
-  class WithOverride extends Fail {
-    override readonly details = { cents: 1 };
+export function aSubclassOfFailMayNarrowItsDetails(): void {
+  class Declined extends Fail {
+    declare readonly details: { cents: number };
   }
   typeOf(new Fail("NO").details).is<unknown>();
-  typeOf(new WithGetter("NO").details).is<string>();
-  return [new WithField("NO"), new WithGetter("NO"), new WithOverride("NO")];
+  typeOf(new Declined("NO").details.cents).is<number>();
 }

@@ -192,8 +192,7 @@ class Connection:
             "used_stores": list(_used_stores.values()),
         }
         try:
-            # A host of an earlier release names no store, and would refuse these fields.
-            if store := pipe.ask({"connect": self._settings | stores if _used_stores else self._settings}):
+            if store := pipe.ask({"connect": self._settings | stores}):
                 self._store = _used_stores[store["endpoint"]] = store
                 if is_from_environment and (is_worker or not is_partner):
                     Connection._last_partner = _Partner(pipe, store, is_worker)

@@ -28,7 +28,9 @@ from .writer import Writer
 
 PROTOCOL = 2
 FEATURES: list[wire.Feature] = ["look_ahead", "reread", "shutting_down", "overdue", "processes", "builds"]
-"""The additions to the protocol that this package uses if its host has them."""
+"""The additions to the protocol that this package needs."""
+OLDEST_HOST = "0.6.0"
+"""The first release whose host has all of them."""
 HELLO_WITHIN_S = 20
 # A longer first frame is the text of another program.
 HELLO_BYTES_MAX = 1000
@@ -98,7 +100,6 @@ class Pipe:
         except OSError as cause:
             raise HostError(f"the host {self.path} cannot be started: {cause.strerror}") from None
         self.is_open = True
-        self.features: list[wire.Feature] = []
         self.ended = Future[int]()
         """Gets the exit code of the host."""
         self.handlers: dict[str, Handler] = {
@@ -123,19 +124,19 @@ class Pipe:
         self._last_read_s = clock_gettime(CLOCK_MONOTONIC)
         _pipes.add(self)
         self.start_reader()
-        self._choose_protocol()
+        self._greet()
 
-    def _choose_protocol(self) -> None:
+    def _greet(self) -> None:
         try:
             host: wire.HostCallHello = self._hello.result(HELLO_WITHIN_S)
             self.version = host["version"]
-            if PROTOCOL in host["protocols"]:
-                self.features = features = [feature for feature in FEATURES if feature in host.get("features", ())]
-                self.ask(
-                    {"hello": {"protocol": PROTOCOL, "features": features} if features else {"protocol": PROTOCOL}}
-                )
+            if PROTOCOL not in host["protocols"]:
+                problem = f"has version {self.version}, which does not speak protocol {PROTOCOL}"
+            elif not set(FEATURES) <= set(host.get("features", ())):
+                problem = f"has version {self.version}, but this package needs {OLDEST_HOST} or later"
+            else:
+                self.ask({"hello": {"protocol": PROTOCOL, "features": FEATURES}})
                 return
-            problem = f"has version {self.version}, which does not speak protocol {PROTOCOL}"
         except (HostError, TimeoutError):
             problem = "does not answer as holdfast-host does"
         self.process.kill()

@@ -16,7 +16,7 @@ from typing import Any
 from .._context import current_attempt
 from .._host.pipe import Pipe
 from .._inputs import T
-from .processes import can_end_processes, end_processes, note_process
+from .processes import CAN_END_PROCESSES, end_processes, note_process
 from .thread_locals import collect_after
 
 # The threads of a pool end when it is dropped.
@@ -69,7 +69,7 @@ class Helpers:
 
     def end_abandoned_processes(self, pipe: Pipe, attempt: int) -> None:
         abandoned = [process for process in self.processes if _is_abandoned(process)]
-        if not can_end_processes(pipe):
+        if not CAN_END_PROCESSES:
             for process in abandoned:
                 with suppress(OSError):
                     process.kill()
@@ -79,7 +79,7 @@ class Helpers:
     def end_killed_processes(self, pipe: Pipe, attempt: int, on_end: Callable[[], None]) -> None:
         """Call this after the last thread, which may kill a process as it ends."""
         pids = self.killed.union(process.get_pid() for process in self.processes if _is_killed(process))
-        if not pids or not can_end_processes(pipe):
+        if not pids or not CAN_END_PROCESSES:
             return on_end()
         end_processes(pipe, attempt, list(pids)).add_done_callback(lambda _: on_end())
 

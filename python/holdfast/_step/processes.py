@@ -12,6 +12,7 @@ from typing import Any
 from .._context import current_attempt
 from .._host.pipe import Pipe
 
+CAN_END_PROCESSES = sys.platform == "linux"
 _ENDING_SIGNALS = {signal.SIGINT, signal.SIGTERM, signal.SIGKILL}
 
 
@@ -35,13 +36,9 @@ def watch_subprocesses() -> None:
     subprocess.Popen.send_signal = note_and_send_signal  # type: ignore[method-assign]
 
 
-def can_end_processes(pipe: Pipe) -> bool:
-    return sys.platform == "linux" and "processes" in pipe.features
-
-
 def note_process(pid: int) -> None:
     attempt = current_attempt.get()
-    if attempt and attempt._pipe.is_open and can_end_processes(attempt._pipe):
+    if attempt and attempt._pipe.is_open and CAN_END_PROCESSES:
         attempt._pipe.call({"started_process": {"attempt": attempt._call, "pid": pid}})
 
 

@@ -230,9 +230,8 @@ class Watchdog:
         _write_log(partial(log.critical, "this worker ends, because %s", why), LAST_WORDS_WITHIN_S)
         _write_log(logging.shutdown, LAST_WORDS_WITHIN_S)
         try:
-            if "processes" in self._pipe.features:
-                # This ends all threads at once. The host then kills the children, and exits with the same code.
-                os.execvp(self._pipe.path, [self._pipe.path, "exit"])
+            # This ends all threads at once. The host then kills the children, and exits with the same code.
+            os.execvp(self._pipe.path, [self._pipe.path, "exit"])
         finally:
             os._exit(EXIT_CODE)
 

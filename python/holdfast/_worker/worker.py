@@ -198,10 +198,8 @@ class Worker:
         try:
             self._guest = Guest(pipe, exits_if_stuck=self._exits_if_stuck)
             spec = self._guest.add(self._registry)
-            if "overdue" in pipe.features:
-                spec["if_stuck"] = "exit" if self._exits_if_stuck else "go_on"
-            if "builds" in pipe.features:
-                spec["build"] = self._build
+            spec["if_stuck"] = "exit" if self._exits_if_stuck else "go_on"
+            spec["build"] = self._build
             self._served = pipe.call({"serve": spec})
         except BaseException:
             pipe.kill()

@@ -183,10 +183,7 @@ export class Connection {
       partner_store: partner?.store,
       used_stores: [...usedStores.values()],
     };
-    // A host of an earlier release names no store, and would refuse these fields.
-    const store = await pipe.call<wire.Store | null>({
-      connect: { ...this.#settings, ...(usedStores.size > 0 && stores) },
-    });
+    const store = await pipe.call<wire.Store | null>({ connect: { ...this.#settings, ...stores } });
     if (!store) return;
     this.#store = store;
     usedStores.set(store.endpoint, store);

@@ -10,7 +10,7 @@ import { WatchdogThread } from "../thread/watchdog-thread.ts";
 import { CAN_WRITE_DIRECTLY } from "./direct-writer.ts";
 import { findHost } from "./find.ts";
 import { HostProcess, type Listener, obstacleOf, type Transport } from "./process.ts";
-import { type Answer, FEATURES, type Frame, type HostCalls, PROTOCOL } from "./protocol.ts";
+import { type Answer, FEATURES, type Frame, type HostCalls, OLDEST_HOST, PROTOCOL } from "./protocol.ts";
 import type * as wire from "./wire.ts";
 
 const HELLO_WITHIN_MS = 20_000;
@@ -44,8 +44,6 @@ export class Pipe {
   isOpen = true;
   /** The release of the host. */
   version = "";
-  /** The additions to the protocol that both sides use. */
-  features: wire.Feature[] = [];
   /** The thread of a host that executes functions. */
   readonly thread: WatchdogThread | undefined;
   readonly #process: Transport;
@@ -128,13 +126,12 @@ export class Pipe {
       const problem = `has version ${hello.version}, which does not speak protocol ${PROTOCOL}`;
       throw new HostError(`the host ${this.path} ${problem}; ${ADVICE}`);
     }
-    this.version = hello.version;
-    const features = hello.features?.filter((feature) => FEATURES.includes(feature));
-    if (this.thread && !this.#isRelayed && !features?.includes("watchdog")) {
-      throw new NoChannel(`it has version ${hello.version}; ${ADVICE}`);
+    if (!FEATURES.every((feature) => hello.features?.includes(feature))) {
+      const problem = `has version ${hello.version}, but this package needs ${OLDEST_HOST} or later`;
+      throw new HostError(`the host ${this.path} ${problem}; ${ADVICE}`);
     }
-    this.features = features ?? [];
-    await this.call({ hello: { protocol: PROTOCOL, features } });
+    this.version = hello.version;
+    await this.call({ hello: { protocol: PROTOCOL, features: FEATURES } });
     if (this.thread) await this.#connectWatchdog(this.thread);
   }
 

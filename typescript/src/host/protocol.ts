@@ -3,7 +3,7 @@
 import type * as wire from "./wire.ts";
 
 export const PROTOCOL = 2;
-/** The additions to the protocol that this package uses if its host has them. */
+/** The additions to the protocol that this package needs. */
 export const FEATURES: wire.Feature[] = [
   "look_ahead",
   "reread",
@@ -13,6 +13,8 @@ export const FEATURES: wire.Feature[] = [
   "processes",
   "builds",
 ];
+/** The first release whose host has all of them. */
+export const OLDEST_HOST = "0.6.0";
 
 /** A call, a call without an ID that needs no answer, or an answer. */
 export interface Frame {

@@ -18,7 +18,6 @@ export class StartedProcesses {
   constructor(pipe: Pipe, attempts: ReadonlyMap<number, RunningAttempt>) {
     this.#pipe = pipe;
     this.#attempts = attempts;
-    if (!pipe.features.includes("processes")) return;
     const onProcess = (message: unknown) => this.#add((message as { process: ChildProcess }).process);
     subscribe(CHANNEL, onProcess);
     void pipe.ended.then(() => unsubscribe(CHANNEL, onProcess));

@@ -76,17 +76,9 @@ function onFrames(frames: Frame[]): void {
     if (call?.renew) watchdog.leases.renew(call.renew.attempt, clock.toLocal(call.renew.lease_end_ms));
     if (call?.ping) send({ id, answer: { blocked_ms: watchdog.blockedMs } satisfies wire.Pong });
     else if (id === CLOCK_CALL) onClock(answer as number);
-    else if (!answerIfBlamed(frame)) passed.push(frame);
+    else passed.push(frame);
   }
   if (passed.length > 0) post(passed);
-}
-
-/** The host of release 0.4.0 does not know the call `blame`, and so sends the next tries of the run. */
-function answerIfBlamed({ id, call }: Frame): boolean {
-  const { blamed } = watchdog;
-  if (!blamed || call?.turn?.event.start?.run !== blamed.run) return false;
-  send({ id, error: { kind: "crashed", message: blamed.message } });
-  return true;
 }
 
 function onClock(hostMs: number): void {

@@ -23,7 +23,7 @@ const EXIT_AFTER_CHECKS = 4;
 const GIVE_UP_AFTER_CHECKS = 50;
 const TERMINATE_WITHIN_CHECKS = 600;
 const KILL_AFTER_MS = 1000;
-/** The cluster tries a function three times within this time. */
+/** The host has this time to quarantine the run before the process ends. */
 const BLAME_WITHIN_MS = 2000;
 
 /** How the watchdog reaches the main thread and the host. */
@@ -34,8 +34,6 @@ export interface Outlets {
 
 export class Watchdog {
   supervision: Supervision | undefined;
-  /** The run for whose function this process is about to end. */
-  blamed: { run: string; message: string } | undefined;
   readonly leases = new Leases();
   readonly #data: ThreadData;
   readonly #clock: HostClock;
@@ -50,6 +48,8 @@ export class Watchdog {
   #silentChecks = 0;
   #isInterrupting = false;
   #isExiting = false;
+  /** Whether this process is about to end because of a function. */
+  #hasBlamed = false;
 
   constructor(data: ThreadData, clock: HostClock, outlets: Outlets) {
     this.#data = data;
@@ -83,7 +83,7 @@ export class Watchdog {
     this.#turnChecks = turn !== 0 && turn === this.#turn ? this.#turnChecks + 1 : 0;
     this.#turn = turn;
     this.#checksAtPause = Math.min(this.#checksAtPause, this.#turnChecks);
-    if (this.#turnChecks === 0 || this.blamed) return;
+    if (this.#turnChecks === 0 || this.#hasBlamed) return;
     const blockedMs = this.#turnChecks * CHECK_EVERY_MS;
     const limitMs = this.#read("blockedAfterMs");
     const checksMax = Math.ceil(limitMs / CHECK_EVERY_MS);
@@ -105,9 +105,9 @@ export class Watchdog {
     const why = `the workflow function of run ${run} ${blocked}`;
     const message = `it ${blocked}`;
     if (this.supervision) {
-      this.blamed = { run, message };
+      this.#hasBlamed = true;
       // This quarantines the run, which would otherwise end one worker after the other.
-      this.#call({ blame: this.blamed });
+      this.#call({ blame: { run, message } });
       setTimeout(() => this.#kill(why), BLAME_WITHIN_MS);
     } else {
       writeError(why);

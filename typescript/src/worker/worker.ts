@@ -194,8 +194,8 @@ class SupervisedWorker implements Worker {
       this.#guest = new Guest(pipe, { isStrict: false });
       reportHeap(pipe);
       const spec = this.#guest.add(this.#registry);
-      if (pipe.features.includes("overdue")) spec.if_stuck = this.#supervision.ifStuck === "exit" ? "exit" : "go_on";
-      if (pipe.features.includes("builds")) spec.build = this.#build;
+      spec.if_stuck = this.#supervision.ifStuck === "exit" ? "exit" : "go_on";
+      spec.build = this.#build;
       await pipe.call({ serve: spec });
     } finally {
       await pipe.close();

@@ -10,7 +10,6 @@ const host = spawn(REAL_HOST, { stdio: ["pipe", "pipe", "inherit"] });
 
 // Each replacement keeps the length of its frame.
 host.stdout.setEncoding("latin1").on("data", (frames) => {
-  if (FAULT === "is older") frames = frames.replace('"watchdog"', '"whatever"');
   if (FAULT === "cannot be reached") frames = frames.replace(/holdfast-(?=[0-9a-f]{16})/, "holdfast_");
   process.stdout.write(frames, "latin1");
 });
