@@ -14,7 +14,6 @@ const SUSPECT =
  * `SUSPECT`, because V8 skips most characters if the repetition is written out.
  */
 const MANY_DIGITS = new RegExp(String.raw`${"[\\d.]".repeat(16)}(?:[\d.]{3}|(?<=\d{16}))|\d[eE][\d+-]\d\d+(?![\w"-])`);
-const TOKEN = /\\.|"|-?\d[\d.eE+-]*/g;
 
 export interface Parsed {
   /** It has a `bigint` for each long integer, and a string for each long decimal. */
@@ -30,11 +29,10 @@ export interface LongNumber {
 /** Parses a payload, or throws `BadValue`. */
 export function parse(text: string): Parsed {
   try {
-    const value: unknown = JSON.parse(text);
+    if (!mayHaveLongNumber(text)) return { value: JSON.parse(text), longNumbers: [] };
+    // A reviver makes parsing several times slower, so only such texts get one.
     const longNumbers: LongNumber[] = [];
-    if (!mayHaveLongNumber(text)) return { value, longNumbers };
-    // A second parse gets the long numbers as strings, with all their digits.
-    return { value: restore(value, JSON.parse(quoteLongNumbers(text)), [], longNumbers), longNumbers };
+    return { value: restore(JSON.parse(text, keepDigits), [], longNumbers), longNumbers };
   } catch (cause) {
     throw new BadValue(cause instanceof SyntaxError ? "it is not JSON" : "it is too large or too deep", [], { cause });
   }
@@ -61,28 +59,34 @@ function isLong(literal: string): boolean {
   return count > FLOAT_DIGITS_MAX || !Number.isFinite(number) || (number === 0 && count > 0);
 }
 
-function quoteLongNumbers(text: string): string {
-  let isInString = false;
-  return text.replace(TOKEN, (token) => {
-    if (token === '"') isInString = !isInString;
-    else if (!isInString && isLong(token)) return `"${token}"`;
-    return token;
-  });
+/** Stands for a long number until its path is known, which a reviver does not get. */
+class Digits {
+  readonly literal: string;
+
+  constructor(literal: string) {
+    this.literal = literal;
+  }
 }
 
-/** Replaces each number of `rounded` that is a string in `quoted`. */
-function restore(rounded: unknown, quoted: unknown, path: (string | number)[], found: LongNumber[]): unknown {
-  if (typeof rounded === "number" && typeof quoted === "string") {
-    const value = isInteger(quoted) ? BigInt(quoted) : quoted;
+function keepDigits(_key: string, value: unknown, context?: object): unknown {
+  if (typeof value !== "number") return value;
+  const { source } = context as { source: string };
+  return isLong(source) ? new Digits(source) : value;
+}
+
+/** Replaces each `Digits` by its value, and adds it to `found`. */
+function restore(part: unknown, path: (string | number)[], found: LongNumber[]): unknown {
+  if (part instanceof Digits) {
+    const value = isInteger(part.literal) ? BigInt(part.literal) : part.literal;
     found.push({ path: [...path], value });
     return value;
   }
-  if (typeof rounded !== "object" || rounded === null) return rounded;
-  const fields = rounded as Fields;
-  for (const key of Array.isArray(rounded) ? rounded.keys() : Object.keys(rounded)) {
+  if (typeof part !== "object" || part === null) return part;
+  const fields = part as Fields;
+  for (const key of Array.isArray(part) ? part.keys() : Object.keys(part)) {
     path.push(key);
-    fields[key] = restore(fields[key], (quoted as Fields)[key], path, found);
+    fields[key] = restore(fields[key], path, found);
     path.pop();
   }
-  return rounded;
+  return part;
 }
