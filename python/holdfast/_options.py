@@ -13,6 +13,7 @@ from ._host import wire
 from ._ids import Id, id_text
 from ._inputs import T
 from ._names import name_in
+from ._refusal import refuse_unless_replayed
 from ._source_lines import source_line_of
 from ._time import Duration, ms
 
@@ -84,7 +85,7 @@ class Limit:
 
     Attributes:
         rate: The number of steps that may start in each period `per`.
-        per: The period that `rate` refers to, a second by default.
+        per: The period that `rate` refers to, a second by default. It needs a `rate`.
         burst: How many steps may start at once after an idle period, 1 by default. It needs a `rate`.
         concurrency: How many steps may run at the same time.
         whole_cluster: Whether these numbers are for all partitions of the cluster together, and not for each of them.
@@ -150,7 +151,7 @@ class BranchOptions(TypedDict, total=False):
     """The options of `Cx.branches`.
 
     Attributes:
-        max_in_flight: How many branches run at the same time. By default, all do. 0 counts as 1, with a warning.
+        max_in_flight: How many branches run at the same time. By default, all do. It has to be at least 1.
         enough: After this many have succeeded, the others are cancelled.
         tolerate: This many may fail. One more failure cancels the others.
     """
@@ -171,7 +172,7 @@ class ItemOptions(StepOptions, BranchOptions, total=False):
         queue: The queue whose workers execute the items. By default it is that of the workflow.
         movable: If the worker of the run has no room for an item, another worker of the same queue may execute it.
         at_most_once: An item is not repeated if its worker dies, as in `StepOptions`.
-        max_in_flight: How many items run at the same time, 64 by default. 0 counts as 1, with a warning.
+        max_in_flight: How many items run at the same time, 64 by default. It has to be at least 1.
         enough: The map ends after this many items have succeeded. Items that are still running are stopped.
         tolerate: This many items may fail. One more failure ends the map.
         undo: The undo of each item, as in `Cx.step`.
@@ -340,17 +341,18 @@ class RunFilter(TypedDict, total=False):
 _DURATIONS = {"timeout", "heartbeat", "every", "catch_up", "jitter", "delay"}
 
 
-def warn_of_unknown(what: str, options: Mapping[str, Any], known: type, *more: str) -> None:
-    """The host refuses most unknown options, but not one that is None, or that has the name of one of its fields."""
-    for name in options:
-        if name not in known.__annotations__ and name not in more:
-            warn_once("%s at %s has no option %s", what, source_line_of(), name)
+def refuse_unknown(what: str, options: Mapping[str, Any], known: type) -> None:
+    """The host would accept an unknown option that is None, or that has the name of one of its fields."""
+    if unknown := options.keys() - known.__annotations__.keys():
+        raise TypeError(f"{what} has no option {min(unknown)}; its options are {', '.join(known.__annotations__)}")
 
 
-def warn_of_lost_option(decorator: str, option: str) -> None:
+def refuse_lost_option(decorator: str, option: str) -> None:
     """Open runs have recorded the name and the version that the code gets without the option, so it cannot apply."""
-    advice = f"write {decorator}({option}=…)(function), with all options in the first call"
-    warn_once("the option %s at %s has no effect; %s", option, source_line_of(), advice)
+    refuse_unless_replayed(
+        f"the option {option} has no effect here; write {decorator}({option}=…)(function), with all options in the "
+        "first call, or remove the option if runs of this code are open"
+    )
 
 
 def required(what: str, value: T) -> T:
@@ -441,5 +443,5 @@ def choice_for_host(same_as: int | None, *, as_new: bool) -> wire.ResumeChoice |
 
 def restart_for_host(step: str | None, *, from_failure: bool) -> wire.Restart:
     if step is not None and from_failure:
-        warn_once("the option from_failure has no effect at %s, because the restart names a step", source_line_of())
+        raise ValueError("a restart takes either a step or the option from_failure")
     return {"step": step, "from_failure": from_failure}

@@ -65,7 +65,7 @@ class Cluster(Client):
             **options: See `WorkerOptions`.
 
         Raises:
-            TypeError: JSON cannot hold a type of a step or a workflow.
+            TypeError: A step or a workflow has a wrong type, or a limit is incomplete.
         """
         for name in sorted(options.keys() & {"frozen_after", "if_stuck"}):
             warn_once("the option %s has no effect in a test cluster", name)

@@ -207,9 +207,3 @@ def test_each_attempt_is_a_span_in_the_trace_of_its_run_and_sentry_gets_its_exce
     [exception] = event["exception"]["values"]
     assert (exception["type"], exception["stacktrace"]["frames"][-1]["function"]) == ("ConnectionError", "ask_supplier")
     assert event["tags"] == {"run": "run", "step": "ask_supplier"}
-
-
-def test_a_limit_without_a_rate_or_a_concurrency_is_named(holdfast: Cluster, caplog: pytest.LogCaptureFixture) -> None:
-    with caplog.at_level(logging.WARNING):
-        holdfast.serve(echo, limits={"crm": hf.Limit(burst=5)})
-    assert "limit crm has neither a rate nor a concurrency" in caplog.text

@@ -59,22 +59,19 @@ def test_an_input_with_a_default_may_be_passed_or_left_out(holdfast: Cluster) ->
     assert '0 step welcome "Ada"' in holdfast.journal("run")
 
 
-def test_the_attempt_is_the_parameter_with_its_type_or_a_second_one_without_a_type(holdfast: Cluster) -> None:
+def test_the_attempt_is_the_parameter_with_its_type_or_the_second_one_of_a_lambda(holdfast: Cluster) -> None:
     def first(attempt: hf.Attempt, cents: int) -> int:
         return cents + attempt.number
 
     def keyword(cents: int, *, attempt: hf.Attempt) -> int:
         return cents + attempt.number
 
-    def anything(cents: int, context: Any) -> int:
-        return int(cents + context.number)
-
     @hf.workflow
     async def calling(cx: hf.Cx) -> list[int]:
-        functions: list[Any] = [first, keyword, anything, lambda cents, at: cents + at.number, lambda x, n=1: x + n]
+        functions: list[Any] = [first, keyword, lambda cents, at: cents + at.number, lambda x, n=1: x + n]
         return [await cx.run("add", function, 10) for function in functions]
 
-    assert output_of(holdfast, calling) == [11] * 5
+    assert output_of(holdfast, calling) == [11] * 4
 
 
 def test_a_call_with_too_many_inputs_says_which_parameter_is_the_attempt(holdfast: Cluster) -> None:

@@ -35,3 +35,12 @@ export const context = sharedFields<Context>("context", () => ({
 export function refuseInWorkflow(what: string): void {
   context.function?.refuse(what);
 }
+
+/**
+ * Refuses a call that the journal of an open run may have all the same, because an earlier release has accepted it.
+ * It returns only in a workflow function whose journal goes on.
+ */
+export function refuseUnlessReplayed(problem: string): void {
+  if (!context.function) throw new TypeError(problem);
+  context.function.refuseUnlessReplayed(problem);
+}

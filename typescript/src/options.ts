@@ -1,9 +1,9 @@
 // The options of steps, maps, child runs and waits, and their format for the host.
 
+import { refuseUnlessReplayed } from "./context.ts";
 import { type Duration, ms } from "./duration.ts";
 import type * as wire from "./host/wire.ts";
 import { idOf, optionalIdOf } from "./ids.ts";
-import { warnOnce } from "./log.ts";
 
 /** The largest count that the host reads. */
 const COUNT_MAX = 2 ** 32 - 1;
@@ -41,7 +41,7 @@ export type Retry = RetryPolicy | "never";
 export interface Limit {
   /** The number of steps that may start in each period `per`. */
   rate?: number | undefined;
-  /** The period that `rate` refers to, a second by default. */
+  /** The period that `rate` refers to, a second by default. It needs a `rate`. */
   per?: Duration | undefined;
   /** How many steps may start at once after an idle period, 1 by default. It needs a `rate`. */
   burst?: number | undefined;
@@ -94,8 +94,8 @@ export function mayLeaveWorker({ queue, movable }: StepOptions): boolean {
 /** The options of {@link Cx.branches}. */
 export interface BranchOptions {
   /**
-   * How many branches or items run at the same time. By default all branches do, and 64 items. 0 counts as 1, with a
-   * warning.
+   * How many branches or items run at the same time. By default all branches do, and 64 items. It has to be at
+   * least 1.
    */
   maxInFlight?: number | undefined;
   /** After this many have succeeded, the others are withdrawn. */
@@ -161,12 +161,13 @@ export function refuseUnknown(what: string, rest: object): void {
 }
 
 /**
- * Warns of a value that has no properties, and would pass for an empty object, as in `cx.wait(paid, 5000)`.
+ * Refuses a value that has no properties, and would pass for an empty object, as in `cx.wait(paid, 5000)`.
  *
  * @internal
  */
-export function warnOfNumber(what: string, options: unknown): void {
-  if (typeof options === "number") warnOnce(`${what} has got a number as its options; write { timeout: … }`);
+export function refuseNumber(what: string, options: unknown): void {
+  if (typeof options === "number")
+    refuseUnlessReplayed(`${what} has got a number as its options; write { timeout: … }`);
 }
 
 /**
@@ -238,8 +239,7 @@ export function limitFields(name: string, limit: Limit): wire.Limit {
   if (rate === undefined && concurrency === undefined)
     throw new TypeError(`limit ${name} needs a rate or a concurrency`);
   if (rate === undefined && burst !== undefined) throw new TypeError(`the burst of limit ${name} needs a rate`);
-  if (rate === undefined && limit.per !== undefined)
-    warnOnce(`the period of limit ${name} has no effect without a rate`);
+  if (rate === undefined && limit.per !== undefined) throw new TypeError(`the period of limit ${name} needs a rate`);
   return {
     rate: count("rate", rate),
     per_ms: ms(per),

@@ -584,32 +584,6 @@ describe("mistakes in calls", { concurrency: true }, () => {
   }
 });
 
-describe("a maxInFlight of 0", () => {
-  const warnings = () => cluster.records.filter(({ message }) => message.startsWith("maxInFlight is 0"));
-
-  test("gets no warning without items", async () => {
-    const before = warnings().length;
-    assert.deepEqual(await cluster.outputOf((cx) => cx.map(echo, [], { maxInFlight: 0 })), []);
-    assert.equal(warnings().length, before);
-  });
-
-  test("lets a map run, with one warning that names its line", async () => {
-    assert.deepEqual(await cluster.outputOf((cx) => cx.map(echo, [1, 2], { maxInFlight: 0 })), [1, 2]);
-    assert.equal(warnings().filter(({ message }) => lineIn(message).includes("cx.map")).length, 1);
-  });
-
-  test("lets branches run one at a time, with one warning that names their line", async () => {
-    const days = await cluster.outputOf(async (cx) => {
-      const nap = (cx: Cx) => cx.sleep("1d");
-      const began = cx.now().getTime();
-      await cx.branches([nap, nap, nap], { maxInFlight: 0 });
-      return Math.floor((cx.now().getTime() - began) / 86_400_000);
-    });
-    assert.equal(days, 3);
-    assert.equal(warnings().filter(({ message }) => lineIn(message).includes("cx.branches")).length, 1);
-  });
-});
-
 test("a workflow awaits more steps than a run can have open", async () => {
   const readers = Array.from({ length: 1200 }, (_, reader) => reader);
   const sent = await cluster.outputOf((cx) => Promise.all(readers.map((reader) => cx.step(echo, reader))));

@@ -27,8 +27,8 @@ from .._options import (
     choice_for_host,
     filter_for_host,
     options_for_host,
+    refuse_unknown,
     restart_for_host,
-    warn_of_unknown,
 )
 from .._overlap import Debounce, collect_for_host, overlap_for_host
 from .._resource import Explanation, Status
@@ -251,7 +251,7 @@ class AsyncClient:
         """
         workflow = named(Workflow, workflow)
         _refuse_entity(workflow)
-        warn_of_unknown("the item", options, CollectOptions)
+        refuse_unknown("the item", options, CollectOptions)
         start: wire.NewRun = options_for_host(options)
         start |= {
             "workflow": workflow.name,
@@ -487,7 +487,7 @@ class AsyncClient:
             ```
         """
         workflow = named(Workflow, workflow)
-        warn_of_unknown("the schedule", options, StartOptions)
+        refuse_unknown("the schedule", options, StartOptions)
         # The placeholders of a template are strings where its runs have other types.
         converter = OWN_CLASS if input_is_template else workflow._input
         settings: wire.ScheduleSettings = options_for_host(
@@ -535,7 +535,7 @@ class AsyncClient:
         self, workflow: Workflow[Any, Any], id: Id, input: object, if_ended: IfEnded, options: StartOptions
     ) -> wire.NewRun:
         _refuse_entity(workflow)
-        warn_of_unknown("the start", options, StartOptions)
+        refuse_unknown("the start", options, StartOptions)
         if not isinstance(id, Id):
             advice = f"the ID of the run comes before its input, as in start({workflow.name}, 'order-7', input)"
             raise TypeError(f"an ID is a string, an integer or a UUID, and not of type {type(id).__name__}; {advice}")
@@ -1080,7 +1080,7 @@ class AsyncSchedule:
             assert (updated.cron, updated.jitter, updated.input) == ("0 10 * * *", None, "7")
             ```
         """
-        warn_of_unknown("the update of a schedule", changes, ScheduleChanges)
+        refuse_unknown("the update of a schedule", changes, ScheduleChanges)
         others = {name: value for name, value in changes.items() if name != "input"}
         settings: wire.ScheduleSettings = options_for_host({**others, "starting": first_time(changes.get("starting"))})
         if "input" in changes:

@@ -9,8 +9,8 @@ from functools import cached_property, partial
 from inspect import Parameter
 from typing import Any
 
-from .._context import warn_once
 from .._inputs import Found, Inputs, Probe, Undo
+from .._refusal import refuse_unless_replayed
 from .._step.attempt import Attempt
 from .._values import BadHint, Converter, converter_for, marks
 from .._values.hints import classes_in, resolve, signature_of, type_parameters, unwrap
@@ -58,44 +58,52 @@ class Signature:
         self.parameters = [parameter for parameter in parameters if parameter.kind is not Parameter.VAR_KEYWORD]
         self._named: dict[tuple[str, ...], Converter] = {}
 
+    def check_attempt(self) -> None:
+        """Refuses a parameter that only its position makes the attempt, except in a lambda, which has no types."""
+        attempt = self._attempt
+        if attempt is None or attempt is self._typed_attempt or name_of(code_of(self._function)) == "<lambda>":
+            return
+        refuse_unless_replayed(
+            f"the parameter {attempt.name} of {self._what} needs a type; give it the type hf.Attempt if it is for the "
+            "attempt, or a type other than Any that JSON can hold if it is an input"
+        )
+
     @cached_property
     def _attempt(self) -> Parameter | None:
         if not self._gets_attempt:
             return None
-        for position, parameter in enumerate(self.parameters):
-            with suppress(BadHint):
-                if self._is_attempt(position, parameter):
-                    return parameter
         with suppress(BadHint):
-            return self._attempt_of_other_type()
+            return self._typed_attempt or self._attempt_by_position()
         return None
 
-    def _attempt_of_other_type(self) -> Parameter | None:
-        """Release 0.2.0 gives the second parameter the attempt whatever its type is. That stays if it is no input."""
+    @cached_property
+    def _typed_attempt(self) -> Parameter | None:
+        for parameter in self.parameters:
+            with suppress(BadHint):
+                if Attempt in classes_in(unwrap(self._resolve(parameter.annotation))[0]):
+                    return parameter
+        return None
+
+    def _attempt_by_position(self) -> Parameter | None:
+        """Returns the second parameter if it has no type of an input. Open runs have recorded calls without it."""
         if len(self.parameters) < 2:
             return None
         _, second, *others = self.parameters
-        needs_value = second.default is Parameter.empty or (second.name == "attempt" and second.default is None)
-        needs_others = any(one.default is Parameter.empty for one in others)
-        if second.kind is Parameter.KEYWORD_ONLY or needs_others or not needs_value:
+        # `lambda _, order=order: …` keeps its default.
+        needs_value = second.default is Parameter.empty or second.name == "attempt"
+        if second.kind is Parameter.KEYWORD_ONLY or not needs_value:
             return None
         hint = self._resolve(second.annotation)
+        bare, _ = unwrap(hint)
+        if bare in (Any, object) or getattr(bare, "_is_protocol", False):
+            return second
+        if second.default not in (Parameter.empty, None) or any(one.default is Parameter.empty for one in others):
+            return None
         try:
             converter_for(hint)
-        except BadHint as cause:
-            warning = "the parameter %s of %s gets the attempt, so give it the type hf.Attempt. It is no input: %s"
-            warn_once(warning, second.name, self._what, str(cause))
+        except BadHint:
             return second
         return None
-
-    def _is_attempt(self, position: int, parameter: Parameter) -> bool:
-        hint, _ = unwrap(self._resolve(parameter.annotation))
-        if Attempt in classes_in(hint):
-            return True
-        is_untyped = hint in (Any, object) or getattr(hint, "_is_protocol", False)
-        # `lambda _, order=order: …` keeps its default.
-        needs_value = parameter.default is Parameter.empty or parameter.name == "attempt"
-        return position == 1 and parameter.kind is not Parameter.KEYWORD_ONLY and is_untyped and needs_value
 
     @cached_property
     def _inputs(self) -> list[Parameter]:
@@ -147,7 +155,7 @@ class Signature:
         if not self._needed <= len(inputs) <= len(self._inputs):
             names = ", ".join(parameter.name for parameter in self._inputs)
             attempt = self._attempt
-            is_untyped = attempt is not None and attempt.annotation in (Parameter.empty, Any)
+            is_untyped = attempt is not self._typed_attempt
             advice = f"; {attempt.name} gets the attempt, unless it has a type" if attempt and is_untyped else ""
             if attempt is None and len(inputs) < self._needed == 2:
                 advice = f"; if {self._inputs[1].name} is for the attempt, give it the type hf.Attempt"

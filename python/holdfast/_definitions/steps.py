@@ -12,7 +12,7 @@ from typing import Any, Generic, NoReturn, Protocol, Self, TypeVar, Unpack, get_
 
 from .._inputs import In, Inputs, Out, Ts
 from .._names import Named
-from .._options import StepOptions, warn_of_lost_option
+from .._options import StepOptions, refuse_lost_option
 from .._step.attempt import Attempt
 from .._values import BadHint, Converter, converter_for, sender_for
 from .._values.converter import Shape
@@ -219,7 +219,7 @@ class _StepDecorator:
     def __call__(self, *functions: Any, name: str | None = None, **options: Unpack[StepOptions]) -> Any:
         if not functions:
             if self._name and not name:
-                warn_of_lost_option("step", "name")
+                refuse_lost_option("step", "name")
             return _StepDecorator(name, **(self._options | options))
         [function] = functions
         return Step(name or self._name or name_of(function), function, **(self._options | options))

@@ -10,10 +10,10 @@ from functools import cached_property
 from inspect import Parameter
 from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar, overload
 
-from .._context import warn_once
 from .._inputs import In, Out
 from .._names import Named
-from .._options import warn_of_lost_option
+from .._options import refuse_lost_option
+from .._refusal import refuse_unless_replayed
 from .._values import Converter, item_of, sender_for
 from .signature import Signature, is_async, name_of
 
@@ -41,7 +41,8 @@ class Workflow(Named, Generic[In, Out]):
 
     Raises:
         ValueError: The name has other characters.
-        TypeError: The function is not an `async def`, or needs more than `cx` and one input.
+        TypeError: The function is not an `async def`, or needs more than `cx` and one input. Or there is a version
+            without a function.
     """
 
     def __init__(self, name: str, function: Callable[..., Any] | None = None, version: int = 1) -> None:
@@ -51,7 +52,8 @@ class Workflow(Named, Generic[In, Out]):
         self._signature: Signature | None = None
         if function is None:
             if version != 1:
-                warn_once("the version of workflow %s has no effect without its code; the cluster chooses it", name)
+                advice = "remove the version, which the cluster chooses"
+                refuse_unless_replayed(f"workflow {name} has a version, but no code; {advice}")
             return
         if not is_async(function):
             raise TypeError(f"workflow {name} has to be an `async def`")
@@ -118,9 +120,9 @@ class _WorkflowDecorator:
     def __call__(self, *functions: Any, name: str | None = None, version: int = 1) -> Any:
         lost_name, lost_version = (name, version) if functions else (self._name, self._version)
         if lost_name:
-            warn_of_lost_option("workflow", "name")
+            refuse_lost_option("workflow", "name")
         if lost_version != 1:
-            warn_of_lost_option("workflow", "version")
+            refuse_lost_option("workflow", "version")
         if not functions:
             return _WorkflowDecorator(name, version)
         [function] = functions

@@ -80,9 +80,10 @@ class Registry:
             self._check_entity(entity)
         for step in self.steps.values():
             assert step._signature, "only steps with code were added"
+            step._signature.check_attempt()
             self._check_types(f"step {step.name}", step._signature.input, step._output)
         for name, limit in options.get("limits", {}).items():
-            _warn_if_incomplete(name, limit)
+            _check_limit(name, limit)
 
     def _add(self, part: Code) -> None:
         found = [one for one in _members_of(part) if isinstance(one, Step | Workflow) and one.function]
@@ -182,10 +183,12 @@ def _warn_of_varying_defaults(what: str, converter: Converter) -> None:
                 )
 
 
-def _warn_if_incomplete(name: str, limit: Limit) -> None:
-    if limit.rate is None and limit.concurrency is None:
-        log.warning("limit %s has neither a rate nor a concurrency, so it admits one step at a time; give it one", name)
-    elif limit.rate is None and limit.burst is not None:
-        log.warning("the burst of limit %s has no effect without a rate", name)
-    elif limit.rate is None and limit.per != Limit.per:
-        log.warning("the period of limit %s has no effect without a rate", name)
+def _check_limit(name: str, limit: Limit) -> None:
+    if limit.rate is not None:
+        return
+    if limit.concurrency is None:
+        raise TypeError(f"limit {name} needs a rate or a concurrency")
+    if limit.burst is not None:
+        raise TypeError(f"the burst of limit {name} needs a rate")
+    if limit.per != Limit.per:
+        raise TypeError(f"the period of limit {name} needs a rate")

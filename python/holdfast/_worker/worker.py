@@ -50,7 +50,8 @@ class Worker:
         **options: See `WorkerOptions`.
 
     Raises:
-        TypeError: When the worker starts, if JSON cannot hold a type of a step or a workflow.
+        TypeError: When the worker starts, if a step or a workflow has a wrong type, or a limit is incomplete.
+        ValueError: `if_stuck` has another value than "exit" or "go_on".
         ClientError: When the block begins, if the cluster refuses the worker.
         HostError: When the worker starts, if the program `holdfast-host` is missing.
 
@@ -70,7 +71,7 @@ class Worker:
         self._connection = (client or Client())._connection
         self._options = options
         if options.get("if_stuck") not in (None, "exit", "go_on"):
-            log.warning('if_stuck is %r, which counts as "exit"; use "exit" or "go_on"', options.get("if_stuck"))
+            raise ValueError(f'if_stuck is {options.get("if_stuck")!r}; use "exit" or "go_on"')
         self._exits_if_stuck = options.get("if_stuck") != "go_on"
         self._waits_for_cluster = True
         self._reset()
@@ -266,7 +267,7 @@ def serve(
 
     Raises:
         SystemExit: The cluster has refused the worker, or the program `holdfast-host` is missing.
-        TypeError: JSON cannot hold a type of a step or a workflow.
+        TypeError: A step or a workflow has a wrong type, or a limit is incomplete.
     """
     if first := _serving.get(os.getpid()):
         raise RuntimeError(

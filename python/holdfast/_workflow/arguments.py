@@ -8,13 +8,13 @@ from typing import Any
 
 from .._definitions.step_options import Registered
 from .._definitions.steps import Step
-from .._options import Limit, Retry, warn_of_unknown
+from .._options import Limit, Retry
 from .._source_lines import source_line_of, source_line_of_code
 from .._values.converter import Shape
 from . import guard
 from .function import Function
 
-# The host accepts these names for some operations, so a program that passes one may work.
+# The host accepts these names for some operations, so an open run may have passed one.
 _FIELDS_OF_HOST = frozenset(
     {"detached", "fingerprint", "heartbeat_ms", "inline", "input", "items", "limits", "name", "output", "payload"}
     | {"retry", "settle", "signal", "timeout_ms", "token", "workflow"}
@@ -27,6 +27,11 @@ _TYPES = {dict: "object", list: "array", str: "string", bool: "boolean", type(No
 def check_options(function: Function, what: str, options: Mapping[str, Any], known: type, *more: str) -> None:
     """Breaks the function, because an `except` would take the mistake for the failure of a step."""
     for name, value in options.items():
+        if name not in known.__annotations__ and name not in more:
+            may_be_recorded = function.recorded > 0 and (value is None or name in _FIELDS_OF_HOST)
+            if not may_be_recorded:
+                advice = _advice_for(name, [*known.__annotations__, *more])
+                function.refuse(f"the keyword {name}, but {what} has no option {name}", advice)
         if value is None:
             continue
         if name == "retry" and not isinstance(value, Retry | Mapping):
@@ -36,10 +41,6 @@ def check_options(function: Function, what: str, options: Mapping[str, Any], kno
             function.refuse("a Limit as the option limit", "declare it in `limits` of the worker, and pass its name")
         if name in _PARAMETERS and callable(value) and not isinstance(value, Step):
             function.refuse(f"a plain function as the option {name}", "add @hf.step, and give it to the worker")
-        if name not in known.__annotations__ and name not in more and name not in _FIELDS_OF_HOST:
-            advice = _advice_for(name, [*known.__annotations__, *more])
-            function.refuse(f"the keyword {name}, but {what} has no option {name}", advice)
-    warn_of_unknown(what, options, known, *more)
 
 
 def _attempts(value: object) -> int:

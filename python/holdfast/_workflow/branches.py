@@ -4,11 +4,10 @@ import asyncio
 from collections.abc import Awaitable, Coroutine, Sequence
 from typing import Any
 
-from .._context import warn_once
 from .._errors import Fail
 from .._inputs import T
 from .._options import BranchOptions
-from .._source_lines import source_line_of
+from .._refusal import refuse_unless_replayed
 from .function import Function
 
 
@@ -18,9 +17,9 @@ def _failures_max(branches: int, options: BranchOptions) -> int:
 
 
 def at_least_one(in_flight_max: int, count: int) -> int:
-    """Returns how many of `count` items or branches may be in progress. 0 gets no warning if there are none."""
+    """Returns how many of `count` items or branches may be in progress. In a replay, 0 counts as 1."""
     if in_flight_max < 1 and count > 0:
-        warn_once("max_in_flight is %s at %s, which counts as 1; use at least 1", in_flight_max, source_line_of())
+        refuse_unless_replayed(f"max_in_flight is {in_flight_max}, so nothing could begin; use at least 1")
     return max(in_flight_max, 1)
 
 
@@ -35,9 +34,9 @@ async def run_branches(
     ends = asyncio.Queue[asyncio.Future[T]]()
     enough = options.get("enough", len(branches))
     failures_max = _failures_max(len(branches), options)
-    in_flight_max = at_least_one(options.get("max_in_flight", len(branches)), len(branches))
     failed = 0
     try:
+        in_flight_max = at_least_one(options.get("max_in_flight", len(branches)), len(branches))
         while len(ended) < len(branches) and len(ended) - failed < enough and failed <= failures_max:
             has_room = len(begun) - len(ended) < in_flight_max
             if ends.empty() and len(begun) < len(branches) and has_room:

@@ -23,6 +23,8 @@ _ITEMS_WATCHED_MAX = 16
 class Closure(Step[Any, Any]):
     def __init__(self, name: str, function: Callable[..., Any]) -> None:
         super().__init__(name, function)
+        assert self._signature, "it has code"
+        self._signature.check_attempt()
         self.has_begun = False
         self._cells: dict[str, CellType] = {}
         self._values: dict[str, object] = {}

@@ -9,6 +9,7 @@ from pydantic_ai import AbstractToolset, FunctionToolset, ToolDefinition
 
 from .._context import warn_once
 from .._options import FOR_OTHER_WORKERS, Retry, StepOptions
+from .._refusal import refuse_unless_replayed
 
 _OPTIONS_OF_RUN = {*StepOptions.__annotations__, "undo", "reconcile", "key_name"} - FOR_OTHER_WORKERS
 _SIMILARITY_OF_TYPO = 0.8
@@ -28,8 +29,8 @@ class Settings:
         for options in [self.model, self.tools, *self.by_tool.values()]:
             if "queue" in options:
                 raise TypeError("the steps of an agent run on the worker of its workflow, so they cannot have a queue")
-            for name in options.keys() - _OPTIONS_OF_RUN:
-                warn_once("the steps of an agent have no option %s; correct or remove it", name)
+            for name in sorted(options.keys() - _OPTIONS_OF_RUN):
+                refuse_unless_replayed(f"the steps of an agent have no option {name}; correct or remove it")
         if self.tools.get("at_most_once") and (self.tools.get("retry") or Retry.never()).max_attempts != 1:
             warn_once("the retry of tool_steps does not repeat a tool that is at_most_once; give it a retry in by_tool")
 

@@ -109,14 +109,15 @@ def at(place: str, options: object) -> dict[str, Any]:
 
 @pytest.mark.parametrize("place", PLACES)
 def test_each_option_of_steps_is_passed_on_or_reported(
-    holdfast: Cluster, caplog: Log, monkeypatch: pytest.MonkeyPatch, place: str
+    holdfast: Cluster, monkeypatch: pytest.MonkeyPatch, place: str
 ) -> None:
     passed = {"retry": hf.Retry.never(), "timeout": 70, "heartbeat": 80, "limit": "slow", "at_most_once": True}
     assert {*passed, "queue", "movable"} == hf.StepOptions.__annotations__.keys()
     with pytest.raises(TypeError, match="cannot have a queue"):
         HoldfastDurability(**at(place, {"queue": "other"}))
-    HoldfastDurability(**at(place, {"movable": True, "timeuot": 1}))
-    assert "option movable" in warnings_in(caplog) and "option timeuot" in warnings_in(caplog)
+    for unknown in ("movable", "timeuot"):
+        with pytest.raises(TypeError, match=f"have no option {unknown}"):
+            HoldfastDurability(**at(place, {unknown: True}))
 
     steps, run = {}, hf.Cx.run
 

@@ -189,7 +189,7 @@ of_run = partial(method, lambda stage: stage.missing_run)
 of_entity = partial(method, lambda stage: stage.cluster.entity(hf.entity(dataclass(type("Missing", (), {}))), "none"))
 BRANCHES = dict.fromkeys(["max_in_flight", "enough", "tolerate"], Path("sdk_cases/programs.py"))
 WORKER: dict[str, Row] = {"if_stuck": ("go_on", "option if_stuck"), "frozen_after": (7, "option frozen_after")}
-WITHOUT_RATE = (7, "has no effect without a rate")
+WITHOUT_RATE = (7, "needs a rate")
 
 PLACES = [
     *uses_of_step("a step", lambda cx, step: cx.step(step, 1)),
@@ -373,8 +373,3 @@ def test_the_options_of_the_other_functions_have_tests_of_their_own(function: An
         # Entities have another option with the name `idle_timeout`.
         row = Path("databases/stock_worker.py") if function is hf.once else ROWS[option]
         assert is_tested_in(row, option)
-
-
-def test_a_misspelled_value_of_if_stuck_gets_a_warning(caplog: pytest.LogCaptureFixture) -> None:
-    hf.Worker(echo, queue="q", if_stuck="goOn")  # type: ignore[arg-type]
-    assert """if_stuck is 'goOn', which counts as "exit";""" in caplog.text

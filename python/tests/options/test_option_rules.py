@@ -157,11 +157,3 @@ def test_a_missing_argument_is_named(method: str, argument: str, holdfast: Clust
 def test_one_string_may_have_several_endpoints(node: Node) -> None:
     with hf.Client(f"{node.address}, {node.address}") as client:
         assert client.runs() == []
-
-
-def test_the_version_of_a_workflow_without_code_gets_a_warning(caplog: Log) -> None:
-    hf.Workflow[None, int]("payout")
-    hf.Workflow[None, int]("payout", paying(TRANSFER).function, version=2)
-    assert warnings_in(caplog) == ""
-    hf.Workflow[None, int]("payout", version=2)
-    assert "the version of workflow payout has no effect" in warnings_in(caplog)

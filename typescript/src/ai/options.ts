@@ -1,6 +1,7 @@
 // The options of an agent, their checks, and the options of its steps that follow from them.
 
 import type { InferToolInput, LanguageModel, ToolSet } from "ai";
+import { refuseUnlessReplayed } from "../context.ts";
 import type { Duration, Retry, StepOptions, Stream } from "../index.ts";
 import { warnOnce } from "./warnings.ts";
 
@@ -35,7 +36,7 @@ export interface Agent<Tools extends ToolSet = ToolSet> {
   workflowTools?: readonly string[] | undefined;
   /** For each tool that needs approval, a function that returns the question, or `undefined` if this call needs none. */
   approvals?: { [Name in keyof NoInfer<Tools>]?: (input: InferToolInput<Tools[Name]>) => string | undefined };
-  /** After this time without an answer, the call is denied. By default the run waits forever. */
+  /** After this time without an answer, the call is denied. By default the run waits forever. It needs `approvals`. */
   approvalTimeout?: Duration | undefined;
 }
 
@@ -65,7 +66,7 @@ export function checkAgent(agent: Agent): void {
     );
   }
   if (approvalTimeout !== undefined && !agent.approvals)
-    warnOnce(name, "approvalTimeout has no effect without approvals");
+    refuseUnlessReplayed(`the option approvalTimeout of agent ${name} needs the option approvals`);
   if (toolSteps?.atMostOnce && asksForRepeats(toolSteps.retry)) {
     warnOnce(
       name,

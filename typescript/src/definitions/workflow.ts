@@ -1,6 +1,6 @@
 // `workflow`, which defines an async function that survives crashes.
 
-import { warnOnce } from "../log.ts";
+import { refuseUnlessReplayed } from "../context.ts";
 import { count, refuseUnknown } from "../options.ts";
 import { sourceLineOfCall } from "../source-lines.ts";
 import type {
@@ -99,7 +99,7 @@ export function workflow<In, Out>(
   refuseUnknown("a workflow", rest);
   const place = sourceLineOfCall(workflow);
   if (!code && version !== undefined)
-    warnOnce(`the version of workflow ${name} at ${place} has no effect without its code; the cluster chooses it`);
+    refuseUnlessReplayed(`workflow ${name} has a version, but no code; remove the version, which the cluster chooses`);
   const schemas = checkSchemas(`workflow ${name}`, input, output);
   return { kind: "workflow", name, version: count("version", version) ?? 1, code, ...schemas, place };
 }

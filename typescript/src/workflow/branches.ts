@@ -1,7 +1,7 @@
 // Runs the branches of a workflow function a few at a time, until enough have succeeded or too many have failed.
 
+import { refuseUnlessReplayed } from "../context.ts";
 import { Fail, Withdrawn } from "../errors.ts";
-import { warnOnce } from "../log.ts";
 import { type BranchOptions, bound, count, refuseUnknown } from "../options.ts";
 import type { Settled } from "./cx.ts";
 import type { WorkflowFunction } from "./function.ts";
@@ -18,13 +18,14 @@ export interface Ends<T> {
   ended: Map<number, Settled<T>>;
 }
 
-export function checkRules(rules: BranchOptions, branches: number, at: string): void {
+/** In a replay, a `maxInFlight` of 0 passes, and counts as 1. */
+export function checkRules(rules: BranchOptions, branches: number): void {
   const { maxInFlight, enough, tolerate, ...rest } = rules;
   refuseUnknown("cx.branches", rest);
   count("enough", enough);
   bound("tolerate", tolerate);
   if (bound("maxInFlight", maxInFlight) === 0 && branches > 0) {
-    warnOnce(`maxInFlight is 0 at ${at}, which counts as 1; use at least 1`);
+    refuseUnlessReplayed("maxInFlight is 0, so nothing could begin; use at least 1");
   }
 }
 

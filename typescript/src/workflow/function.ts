@@ -429,6 +429,14 @@ export class WorkflowFunction {
     throw new Error(`the workflow function is broken: ${this.forbid(what, advice, place)}`);
   }
 
+  /** Breaks the function and throws, unless its journal goes on. Catching the error changes nothing. */
+  refuseUnlessReplayed(problem: string): void {
+    if (this.recorded > 0) return;
+    const why = `${problem} (${currentSourceLine(this.refuseUnlessReplayed)})`;
+    this.breakWith(why);
+    throw new Error(`the workflow function is broken: ${why}`);
+  }
+
   /** Forgets the promises of the function, so it never continues, and no `finally` block runs. */
   drop(): void {
     this.isOver = true;

@@ -14,12 +14,12 @@ import {
   type MapOptions,
   mayLeaveWorker,
   type ReceiveOptions,
+  refuseNumber,
   refuseUnknown,
   retryFields,
   type StepOptions,
   stepFields,
   type WaitOptions,
-  warnOfNumber,
   withDefaults,
 } from "../options.ts";
 import { defaultsOf, warnOfRole } from "../step/options.ts";
@@ -85,7 +85,7 @@ export function planStep<Out>(
   const { name } = step;
   const { localSteps } = owner.surroundings;
   const isInline = kind === "inline";
-  warnOfNumber(`step ${name}`, options);
+  refuseNumber(`step ${name}`, options);
   const defaults = isInline ? step.options : defaultsOf(step, localSteps);
   const { undo, reconcile, keyName, ...stepOptions } = withDefaults(defaults, options);
   checkRoles(owner, { undo, reconcile, queue: stepOptions.queue });
@@ -129,10 +129,9 @@ function mapFields(
   step: AnyStep,
   items: Iterable<unknown>,
   options: AnyMapOptions | undefined,
-  at: string,
 ): wire.MapRequest {
   checkKind(step, "step", "cx.map");
-  warnOfNumber(`the map over ${step.name}`, options);
+  refuseNumber(`the map over ${step.name}`, options);
   const { localSteps } = owner.surroundings;
   const defaults = defaultsOf(step, localSteps);
   const { maxInFlight, enough, tolerate, undo, reconcile, ...stepOptions } = withDefaults(defaults, options);
@@ -143,7 +142,7 @@ function mapFields(
     checkInputFor(reconcile, step, item);
     return text;
   });
-  checkRules({ maxInFlight, enough, tolerate }, inputs.length, at);
+  checkRules({ maxInFlight, enough, tolerate }, inputs.length);
   return {
     name: step.name,
     items: inputs,
@@ -162,10 +161,9 @@ export function planMap<Out>(
   step: AnyStep,
   items: Iterable<unknown>,
   options: AnyMapOptions | undefined,
-  at: string,
 ): Plan<Out[]> {
   return {
-    action: { map: mapFields(owner, step, items, options, at) },
+    action: { map: mapFields(owner, step, items, options) },
     what: step.name,
     read: ({ items = [] }) => items.map(reader<Out>(step.output)),
     failure: (failed) => stepFailure(step.name, failed),
@@ -178,14 +176,13 @@ export function planSettledMap<Out>(
   step: AnyStep,
   items: Iterable<unknown>,
   options: AnyMapOptions | undefined,
-  at: string,
 ): Plan<Settled<Out, StepFailed>[]> {
   const settle = (item: wire.Outcome): Settled<Out, StepFailed> =>
     item.failed
       ? { status: "rejected", reason: stepFailure(step.name, item.failed) }
       : { status: "fulfilled", value: reader<Out>(step.output)(item) };
   return {
-    action: { map: { ...mapFields(owner, step, items, options, at), settle: true } },
+    action: { map: { ...mapFields(owner, step, items, options), settle: true } },
     what: step.name,
     read: ({ items = [] }) => items.map(settle),
     failure: (failed) => stepFailure(step.name, failed),
@@ -204,7 +201,7 @@ export function planChild<Out>(
   const detached = kind === "detach";
   refuseUnknown(`cx.${kind}`, detached && retry ? { retry } : rest);
   const what = `workflow ${workflow.name}`;
-  warnOfNumber(what, options);
+  refuseNumber(what, options);
   const text = encodeInput(workflow, input, COMPARED);
   const fields: wire.ChildRequest = {
     workflow: workflow.name,
@@ -228,7 +225,7 @@ export function planWait<T>(signal: Signal<T>, options: WaitOptions, token: stri
   const { name, schema } = signal;
   const { ask, timeout, fallible, heartbeat, alongside, ...rest } = options;
   refuseUnknown("a wait", rest);
-  warnOfNumber(`the wait for ${name}`, options);
+  refuseNumber(`the wait for ${name}`, options);
   if (ask !== undefined && !isReal(schema)) {
     // A plain no would arrive as an object, which counts as true.
     throw new TypeError(`a question needs a schema for its answer, as in signal("${name}", yesOrNo)`);
@@ -259,7 +256,7 @@ export function planReceive<T>(
 ): Plan<T> {
   const { timeout, alongside = false, ...rest } = options;
   refuseUnknown("cx.receive", rest);
-  warnOfNumber("cx.receive", options);
+  refuseNumber("cx.receive", options);
   const byName = new Map<string, RequestType>();
   for (const type of types) {
     checkKind(type, "request", "cx.receive");

@@ -103,8 +103,7 @@ export class ScopedCx implements Cx {
   };
 
   readonly map = <In, Out>(step: Step<In, Out>, items: Iterable<In>, options?: MapOptions): Operation<Out[]> => {
-    const at = sourceLineOfCall(this.map);
-    return this.#begin(at, () => plans.planMap(this.#owner, step, items, options, at));
+    return this.#begin(sourceLineOfCall(this.map), () => plans.planMap(this.#owner, step, items, options));
   };
 
   readonly mapSettled = <In, Out>(
@@ -112,8 +111,9 @@ export class ScopedCx implements Cx {
     items: Iterable<In>,
     options?: MapOptions,
   ): Operation<Settled<Out, StepFailed>[]> => {
-    const at = sourceLineOfCall(this.mapSettled);
-    return this.#begin(at, () => plans.planSettledMap(this.#owner, step, items, options, at));
+    return this.#begin(sourceLineOfCall(this.mapSettled), () =>
+      plans.planSettledMap(this.#owner, step, items, options),
+    );
   };
 
   readonly child = <In, Out>(
@@ -376,7 +376,7 @@ export class ScopedCx implements Cx {
     const branches = checked(this.#owner, at, () => {
       refuseOuterCx(this.#owner, this.#scope);
       const branches = list();
-      checkRules(rules, branches.length, at);
+      checkRules(rules, branches.length);
       return branches;
     });
     return branches ? new Branches<T>(this.#owner, this.#scope, at).run(branches, rules) : never();

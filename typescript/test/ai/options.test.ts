@@ -33,6 +33,7 @@ const REFUSED: [what: string, options: object, message: RegExp][] = [
   ["a misspelt option of a tool", { byTool: { book: { atMostOnse: true } } }, /has no option atMostOnse/],
   ["a queue", { modelSteps: { queue: "gpu" } }, /has no option queue/],
   ["a movable tool", { toolSteps: { movable: true } }, /has no option movable/],
+  ["a timeout without approvals", { approvalTimeout: 1000 }, /approvalTimeout .* needs the option approvals/],
   ["a string as the model", { model: "acme/large" }, /needs a model object/],
   ["a string as the stream", { tokens: "tokens" }, /tokens .* needs a stream/],
   ["a missing name", { name: undefined }, /needs a name/],
@@ -49,19 +50,32 @@ for (const [what, options, message] of REFUSED) {
   });
 }
 
+test("a run that has passed a timeout without approvals replays", async (t) => {
+  const agent = { name: "agent", model: generating(say("done")), approvalTimeout: undefined as number | undefined };
+  const answer = workflow("answer", async (cx) => {
+    const reply = await durable(cx, agent, text);
+    await cx.sleep("1h");
+    return reply;
+  });
+  const holdfast = await testCluster(t);
+  await holdfast.serve({ workflows: [answer] });
+  const run = await holdfast.start(answer, "answer-1");
+  await holdfast.advance("1m");
+  agent.approvalTimeout = 1000;
+  assert.equal(await run.result(), "done");
+});
+
 test("options that do not have the effect they seem to have get a warning", async (t) => {
   const warnings = captureWarnings(t);
   const agent = {
     model: generating(say("done")),
     tools: { book: { ...toolOf(() => {}), needsApproval: true } },
     toolSteps: { atMostOnce: true, retry: { maxAttempts: 5 } },
-    approvalTimeout: 1000,
   };
   const { run } = await start(t, agent, (settings) => text({ ...settings, tools: { extra: toolOf(() => {}) } }));
   await run.result();
   assert.match(warnings(), /tool book has needsApproval/);
   assert.match(warnings(), /the retry of toolSteps repeats no tool/);
-  assert.match(warnings(), /approvalTimeout has no effect/);
   assert.match(warnings(), /tool extra is no step/);
 });
 

@@ -281,7 +281,7 @@ const LIMIT: Rows<hf.Limit> = {
 place<hf.Limit>("a rate limit", (o) => serve({ limits: { y: { rate: 1, ...o } } }), LIMIT);
 place<hf.Limit>("a concurrency limit", (o) => serve({ limits: { y: { concurrency: 1, ...o } } }), {
   ...LIMIT,
-  per: [7000, "no effect without a rate"],
+  per: [7000, "needs a rate"],
   burst: [7, "needs a rate"],
 });
 

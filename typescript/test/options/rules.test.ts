@@ -167,19 +167,6 @@ test("the reply of a handler is read with its schema in replies", async () => {
   assert.deepEqual(await holdfast.entity(clock, "clock-1").request(clock.handlers.read), new Date(7));
 });
 
-test("a number in the place of options gets a warning", async () => {
-  await cluster.outputOf((cx) => cx.race(cx.wait(go, 5000 as never), cx.step(echo, 1, 5000 as never)));
-  assert.match(warnings(), /the wait for go has got a number.*\nstep echo has got a number/);
-});
-
-test("the version of a workflow without code gets a warning", () => {
-  workflow("payout");
-  workflow("payout", { version: 2 }, async () => {});
-  assert.equal(warnings(), "");
-  workflow("payout", { version: 2 });
-  assert.match(warnings(), /the version of workflow payout at .*rules.test.ts:\d+ has no effect/);
-});
-
 test("an unknown option of an error or a refusal gets a warning", async () => {
   class NoFunds extends Fail {}
   new Fail("NO", "", { cause: 1, details: 2 });

@@ -1,4 +1,4 @@
-"""Programs whose results were right with release 0.2.0 work, with a warning."""
+"""Values that are sent with a warning, and calls that repeat what an earlier release has stored."""
 
 import asyncio
 from dataclasses import dataclass
@@ -18,29 +18,6 @@ from turns import START, function_of, play_turn
 
 Log = pytest.LogCaptureFixture
 BERLIN = datetime(2027, 3, 27, 9, tzinfo=ZoneInfo("Europe/Berlin"))
-
-
-class Context:
-    """A program describes the attempt with this class, so that its steps need not import Holdfast."""
-
-    number: int
-
-
-def test_a_second_parameter_that_cannot_be_an_input_gets_the_attempt(holdfast: Cluster, caplog: Log) -> None:
-    def add(cents: int, context: Context) -> int:
-        return cents + context.number
-
-    def add_if_given(cents: int, attempt: Context | None = None) -> int:
-        return cents + (attempt.number if attempt else 0)
-
-    step = hf.Step[int, int]("add", add)
-
-    @hf.workflow
-    async def adding(cx: hf.Cx) -> list[int]:
-        return [await cx.step(step, 10), *await cx.map(step, [20]), await cx.run("optional", add_if_given, 30)]
-
-    assert output_of(holdfast, adding, step) == [11, 21, 31]
-    assert warnings_in(caplog).count("the parameter context of step add gets the attempt") == 1
 
 
 def test_a_forgotten_input_is_not_replaced_by_the_attempt(holdfast: Cluster) -> None:
