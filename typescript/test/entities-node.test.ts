@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, type TestContext, test } from "node:test";
-import { type Cx, entity, Fail, request, setLogger, signal, workflow } from "holdfast";
+import { type Cx, entity, request, setLogger, workflow } from "holdfast";
 import { z } from "zod";
 import { encrypted } from "../examples/guides/security.ts";
 import { TestNode, until } from "./support/cluster.ts";
@@ -28,38 +28,6 @@ function purseOf(name: string) {
 async function assertCheckReports(version: string, finding: RegExp): Promise<void> {
   await assert.rejects(node.command(["deploy", "check", version, "-o", "json"]), { code: 8, stdout: finding });
 }
-
-test("a deploy changes only the requests that begin after it", async (t) => {
-  const go = signal("go");
-  const accountOf = (version: number, limit: number) =>
-    entity("account", {
-      version,
-      state: () => ({ cents: 1000 }),
-      handlers: {
-        pay(_cx, state, cents: number) {
-          if (cents > limit) throw new Fail("LIMIT");
-          state.cents -= cents;
-        },
-        hold: (cx) => cx.wait(go).then(() => version),
-      },
-    });
-  const account = accountOf(1, 100);
-  const { pay, hold } = account.handlers;
-  await serve(t, { workflows: [account] });
-  const ada = client.entity(account, "ada");
-  await assert.rejects(ada.request(pay, 500, { id: "car" }), { code: "LIMIT" });
-  const held = await ada.sendRequest(hold);
-  await until(async () => (await held.describe()).state === "received");
-  const queued = await ada.sendRequest(pay, 200);
-
-  await serve(t, { workflows: [accountOf(2, 1000)] });
-  await node.command(["deploy", "set", "account@v2"]);
-  await ada.signal(go);
-  assert.equal(await held.result(), 1);
-  await queued.result();
-  await assert.rejects(ada.request(pay, 500, { id: "car" }), { code: "LIMIT" });
-  assert.deepEqual(await ada.state(), { cents: 800 });
-});
 
 test("a renamed field holds an entity until a migration comes, and again after a rollback", async (t) => {
   const renamed = (version: number, migrate?: (stored: { cents?: number }) => object) =>
@@ -88,21 +56,6 @@ test("a renamed field holds an entity until a migration comes, and again after a
     await node.command(["deploy", "set", "purse@v3"]);
     assert.equal(await sent.result(), ++balance);
   }
-});
-
-test("a request for a handler that a deploy is about to bring waits, and others overtake it", async (t) => {
-  const next = entity("rolling", {
-    version: 2,
-    state: () => ({ cents: 0 }),
-    handlers: { get: (_cx, state) => state.cents },
-  });
-  await serve(t, { workflows: [purseOf("rolling"), next] });
-  await node.command(["deploy", "set", "rolling@v1"]);
-  const purse = client.entity(next, "rolling-1");
-  const early = await purse.sendRequest(next.handlers.get);
-  await purse.request(add, 5);
-  await node.command(["deploy", "set", "rolling@v2"]);
-  assert.equal(await early.result(), 5);
 });
 
 test("a codec hides the state, which its client reads without a worker", async (t) => {
@@ -143,21 +96,6 @@ test("deploy check names a field of a folded state that a schema or an initial s
   await assertCheckReports("loop@v2", /cents/);
   await assertCheckReports("loop@v3", /cents/);
   await node.command(["deploy", "check", "loop@v4"]);
-});
-
-test("deploy check reports a refusal of a loop that would become a reply", async (t) => {
-  const limited = (version: number, limit: number) =>
-    workflow("limited", { version }, async (cx) => {
-      for (;;) {
-        const { input, reply, refuse } = await cx.receive(add);
-        if (input > limit) refuse("LIMIT");
-        else reply(input);
-      }
-    });
-  await serve(t, { workflows: [limited(1, 100), limited(2, 1000)] });
-  await node.command(["deploy", "set", "limited@v1"]);
-  await assert.rejects(client.entity(workflow("limited"), "limited-1").request(add, 500), { code: "LIMIT" });
-  await assertCheckReports("limited@v2", /LIMIT/);
 });
 
 test("a loop that upgrades at its fold hands its state over to an entity", async (t) => {

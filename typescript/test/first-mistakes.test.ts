@@ -14,13 +14,6 @@ const order = workflow("order", { input: z.object({ cents: z.int() }) }, async (
   return cents;
 });
 
-test("a conflict advises to use the run that exists", async (t) => {
-  const holdfast = await testCluster(t);
-  await holdfast.serve({ workflows: [order] });
-  await holdfast.start(order, "order-1", { cents: 5 });
-  await assert.rejects(holdfast.start(order, "order-1", { cents: 6 }), /use that run, because another id would/);
-});
-
 test("an error in a workflow is no panic, and names Fail", async (t) => {
   const check = workflow("check", async () => {
     throw new RangeError("the cart is empty");

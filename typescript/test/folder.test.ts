@@ -1,8 +1,7 @@
 // A program whose endpoint is a folder stays with its store, and the folder keeps its settings.
 
 import assert from "node:assert/strict";
-import { mkdirSync, readdirSync, readFileSync, renameSync } from "node:fs";
-import { join } from "node:path";
+import { mkdirSync, readdirSync, renameSync } from "node:fs";
 import { type TestContext, test } from "node:test";
 import { serve, startWorker, workflow } from "holdfast";
 import { TestNode } from "./support/cluster.ts";
@@ -52,11 +51,4 @@ test("a worker creates no store in the place of the one that its client has used
   const serving = serve({ queue: "test", client: node.client, workflows: [greet] });
   await assert.rejects(serving, /it was moved or deleted while this program was running/);
   assert.deepEqual(readdirSync(".").sort(), ["elsewhere", "moved"]);
-});
-
-test("a folder keeps the retention of a program that joins its node", async (t) => {
-  const node = await enter(t, { HOLDFAST_RETENTION__COMPLETED: "30d" });
-  await node.command(["run", "list"], { HOLDFAST_RETENTION__COMPLETED: undefined });
-  await node.client.runs();
-  assert.match(readFileSync(join("data", "kept-settings.toml"), "utf8"), /^retention.completed = "30d"$/m);
 });

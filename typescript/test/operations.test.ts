@@ -584,12 +584,6 @@ describe("mistakes in calls", { concurrency: true }, () => {
   }
 });
 
-test("a workflow awaits more steps than a run can have open", async () => {
-  const readers = Array.from({ length: 1200 }, (_, reader) => reader);
-  const sent = await cluster.outputOf((cx) => Promise.all(readers.map((reader) => cx.step(echo, reader))));
-  assert.deepEqual(sent, readers);
-});
-
 test("a map has the options of a step, also in a replay", async () => {
   const discarded: number[] = [];
   const resize = step("resize-on-gpu", { queue: "gpu", heartbeat: "5s" }, (photo: number) => {

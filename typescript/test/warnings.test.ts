@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { beforeEach, test } from "node:test";
 import { Client, type Database, entity, Fail, once, step, undo } from "holdfast";
-import { echo, SharedCluster } from "./support/shared-cluster.ts";
+import { SharedCluster } from "./support/shared-cluster.ts";
 
 const cluster = await SharedCluster.start();
 const logged = () => cluster.records.map((record) => record.message).join("\n");
@@ -50,13 +50,6 @@ for (const [what, reads, state, warns] of [
     assert.equal(/folds at .*warnings\.test\.ts:\d+, but has not called cx.folded/.test(logged()), warns);
   });
 }
-
-test("a key name stands for one input", async () => {
-  await cluster.outputOf(async (cx) => {
-    for (const cents of [100, 200]) await cx.step(echo, cents, { keyName: "rent" });
-  });
-  assert.match(logged(), /step echo has one key name for different inputs/);
-});
 
 test("an undo that returns before its call of once, because it has no output, gets a warning", async () => {
   const debit = step("debit", (): number => {

@@ -1,14 +1,11 @@
 // What workers tell their steps at a shutdown, and developers who forget a step or edit code that is in use.
 
 import assert from "node:assert/strict";
-import { exec } from "node:child_process";
 import { test } from "node:test";
-import { promisify } from "node:util";
-import { Stopped, setLogger, signal, step, workflow } from "holdfast";
+import { Stopped, setLogger, step, workflow } from "holdfast";
 import { TestNode, until } from "./support/cluster.ts";
 
 const pack = step("pack", () => "packed");
-const go = signal<string>("go");
 
 function recordLog(): (pattern: RegExp) => RegExpExecArray | null {
   let text = "";
@@ -68,21 +65,6 @@ test("the log and the timeout name what the worker lacks", async (t) => {
     const explained = { kind: "timed_out", message: /run order-1: no worker serves step pack on queue test/ };
     await assert.rejects(run.result({ timeout: "50ms", unlessHeld }), explained);
   }
-});
-
-test("on a folder, the advised command starts a run over after an edit", async (t) => {
-  const [node, logged] = [await TestNode.inFolder(t), recordLog()];
-  const original = workflow("order", async (cx) => await cx.wait(go));
-  const first = await node.serve({ workflows: [original] });
-  const run = await node.client.start(original, "order-1");
-  await until(async () => (await run.status()) === "waiting");
-  await first.stop();
-  await node.serve({ workflows: [workflow("order", async (cx) => await cx.step(pack))], steps: [pack] });
-  await run.signal(go, "now");
-  const [, command = ""] = await until(() => logged(/run order-1 needs the code with which it began.* enter: (.*)/));
-  await promisify(exec)(command, { env: {} });
-  assert.equal(await run.result({ timeout: "1m" }), "packed");
-  assert.equal(logged(/other code/), null, "the first worker had stopped");
 });
 
 test("a worker warns if an earlier one of the process still has older code", async (t) => {

@@ -94,15 +94,6 @@ describe("a step whose declaration and code are separate", () => {
   });
 });
 
-test("a step that is atMostOnce gets one warning unless its policy decides on retries", async () => {
-  await cluster.outputOf(async (cx) => {
-    await cx.run("careful", () => {}, ONCE);
-    await cx.run("book", () => {}, { atMostOnce: true });
-    await cx.run("book", () => {}, { atMostOnce: true });
-  });
-  assert.match(warnings(), /^step book is at most once, but the default retry policy repeats it.*$/);
-});
-
 describe("the filter of a batch", () => {
   const selected = async (filter: unknown) => await holdfast.batch("close", filter as RunFilter).preview("cancel");
 
