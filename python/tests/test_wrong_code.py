@@ -192,7 +192,7 @@ def test_an_input_that_is_too_large_is_named(holdfast: Cluster) -> None:
 
 
 @pytest.mark.parametrize(
-    ("option", "why"), [({"token": 3}, "unknown field `token`"), ({"at_most_once": math.inf}, "JSON")]
+    ("option", "why"), [({"at_most_once": "yes"}, "invalid type"), ({"at_most_once": math.inf}, "JSON")]
 )
 def test_a_wrong_option_is_named(option: dict[str, Any], why: str, holdfast: Cluster) -> None:
     @hf.workflow
