@@ -11,7 +11,9 @@ import sys
 import textwrap
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -43,8 +45,11 @@ def output_of(cluster: Cluster, workflow: hf.Workflow[None, T], *steps: hf.Step[
 
 def reason_of(cluster: Cluster, workflow: hf.Workflow[None, Any], *steps: hf.Step[Any, Any]) -> str:
     """Why the run waits for a person."""
+    cluster.serve(workflow, echo, refuse, *steps)
+    run = cluster.start(workflow, "run")
+    cluster.advance()  # a wait for the result notices only after a second that the run is held
     with pytest.raises(hf.ClientError) as held:
-        output_of(cluster, workflow, *steps)
+        run.result()
     assert held.value.kind == "held", held.value
     return held.value.message
 
@@ -77,10 +82,12 @@ def run_python(program: str, **variables: str) -> subprocess.CompletedProcess[st
 
 
 def until(check: Callable[[], T | None]) -> T:
-    ends = time.monotonic() + PATIENCE_S
+    """A check may start a program, so a long wait checks less often."""
+    began = time.monotonic()
     while not (found := check()):
-        assert time.monotonic() < ends, f"this never became true: {inspect.getsource(check)}"
-        time.sleep(0.02)
+        waited_s = time.monotonic() - began
+        assert waited_s < PATIENCE_S, f"this never became true: {inspect.getsource(check)}"
+        time.sleep(min(0.02 + waited_s / 10, 0.25))
     return found
 
 
@@ -157,6 +164,11 @@ class Node:
 
     def run(self, workflow: str, id: str, input: object = None) -> hf.Run[Any]:
         return self.client.start(hf.Workflow[Any, Any](workflow), id, input)
+
+    def run_many(self, workflow: str, ids: list[str]) -> list[hf.Run[Any]]:
+        """Starts that arrive together share their writes to the disk."""
+        with ThreadPoolExecutor(50) as threads:
+            return list(threads.map(partial(self.run, workflow), ids))
 
     def command(self, *arguments: str, **variables: str) -> subprocess.CompletedProcess[str]:
         environment = os.environ | {"HOLDFAST_ENDPOINTS": self.address, "PYTHONPATH": str(PACKAGE), **variables}

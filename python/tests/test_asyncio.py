@@ -168,7 +168,7 @@ def test_the_finally_of_a_dropped_function_requests_nothing(node: Node) -> None:
 
     with hf.Worker(waiting, clean, queue="q", client=node.client):
         until(lambda: "waiting" in node.command("deploy", "list").stdout)
-        runs = [node.client.start(waiting, f"run-{number}") for number in range(1010)]
+        runs = [node.run("waiting", "run-0"), *node.run_many("waiting", [f"run-{nth}" for nth in range(1, 1010)])]
         until(lambda: len(dropped) >= 10)
         gc.collect()
         runs[0].signal("go", None)

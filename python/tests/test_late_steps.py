@@ -51,6 +51,7 @@ def test_a_worker_that_goes_on_retries_beside_an_overdue_attempt(node: Node) -> 
     assert node.run("slow", "late", False).result(PATIENCE_S) == 2
 
 
+@pytest.mark.waits_long
 def test_after_a_minute_a_worker_finishes_its_other_steps_and_ends_even_if_the_step_holds_the_gil(node: Node) -> None:
     """Both cases share the minute."""
     program = node.write(WORKER)

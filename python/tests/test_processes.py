@@ -396,13 +396,15 @@ def test_a_thousand_runs_are_replayed_although_all_of_their_steps_block(node: No
         hf.serve(order, queue="q", slots=1000)
     """
     worker = node.serve(node.write(program))
-    runs = [node.run("order", f"run-{number}") for number in range(1000)]
+    runs = node.run_many("order", [f"run-{number}" for number in range(1000)])
+    until(lambda: not node.client.runs(status=["ready", "running"], limit=1))
     until(lambda: len(node.client.runs(status="waiting")) == 1000)
     worker.process.terminate()
     worker.exit_code()
     assert not any(node.client.batch("go", workflow="order").signal("go", None).values())
     node.serve(node.write(program))
-    assert not any(run.result(120) for run in runs)
+    runs[-1].result(120)
+    until(lambda: len(node.client.runs(status="completed")) == 1000)
 
 
 def test_forks_neither_disturb_the_pipe_nor_keep_the_host_alive(node: Node) -> None:

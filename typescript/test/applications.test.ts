@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { appendFile, existsSync, readFileSync } from "node:fs";
 import { Writable } from "node:stream";
-import { after, type TestContext, test } from "node:test";
+import { after, describe, type TestContext, test } from "node:test";
 import { step, workflow } from "holdfast";
 import { testCluster } from "holdfast/testing";
 import { pino } from "pino";
@@ -25,27 +25,30 @@ async function serve(t: TestContext, queue: string, runs: number, input: unknown
   return worker;
 }
 
-for (const queue of ["awaiting", "blocking"]) {
-  test(`a worker that ends for a step that is ${queue} kills its child processes`, async (t) => {
-    const worker = await serve(t, queue, 1);
-    await worker.ended;
-    assert.ok(existsSync(`${node.folder}/${queue}`));
-    execFileSync("flock", ["--wait", "10", `${node.folder}/${queue}`, "true"]);
+// The first two tests wait for a minute. The others run meanwhile, one after the other.
+describe("a worker", { concurrency: 3 }, () => {
+  for (const queue of ["awaiting", "blocking"]) {
+    test(`that ends for a step that is ${queue} kills its child processes`, async (t) => {
+      const worker = await serve(t, queue, 1);
+      await worker.ended;
+      assert.ok(existsSync(`${node.folder}/${queue}`));
+      execFileSync("flock", ["--wait", "10", `${node.folder}/${queue}`, "true"]);
+    });
+  }
+
+  test("without a capacity takes no more runs than its heap holds", async (t) => {
+    const worker = await serve(t, "render", 50);
+    const isDone = async () => (await node.client.runs({ workflow: "render", status: "completed" })).length === 50;
+    await until(async () => worker.child.signalCode || (await isDone()));
+    assert.doesNotMatch(worker.output, /out of memory/);
   });
-}
 
-test("a worker without a capacity takes no more runs than its heap holds", async (t) => {
-  const worker = await serve(t, "render", 50);
-  const isDone = async () => (await node.client.runs({ workflow: "render", status: "completed" })).length === 50;
-  await until(async () => worker.child.signalCode || (await isDone()));
-  assert.doesNotMatch(worker.output, /out of memory/);
-});
-
-test("large runs that wait for a retry do not fill the heap", async (t) => {
-  const worker = await serve(t, "upload", 150, "x".repeat(200_000));
-  const allWait = async () => (await node.client.runs({ workflow: "upload", retrying: true })).length === 150;
-  await until(async () => worker.child.signalCode || (await allWait()));
-  assert.doesNotMatch(worker.output, /out of memory/);
+  test("does not fill its heap with large runs that wait for a retry", async (t) => {
+    const worker = await serve(t, "upload", 150, "x".repeat(200_000));
+    const allWait = async () => (await node.client.runs({ workflow: "upload", retrying: true })).length === 150;
+    await until(async () => worker.child.signalCode || (await allWait()));
+    assert.doesNotMatch(worker.output, /out of memory/);
+  });
 });
 
 test("a logger with a destination of the program goes on after a workflow has used it", async (t) => {

@@ -553,8 +553,7 @@ describe("durations", () => {
   });
 });
 
-// A run is quarantined only after its function has failed three times, so these tests wait together.
-describe("mistakes in calls", { concurrency: true }, () => {
+describe("mistakes in calls", () => {
   const wrong = <T>(value: unknown) => value as T;
   const mistakes: [RegExp, call: string, (cx: Cx) => Promise<unknown>][] = [
     [/"3 months" is no duration/, "3 months", (cx) => cx.sleep(wrong("3 months"))],

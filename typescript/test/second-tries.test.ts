@@ -3,17 +3,7 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { beforeEach, type TestContext, test } from "node:test";
-import {
-  entity,
-  Fail,
-  type HandlerCode,
-  type Run,
-  request,
-  StepFailed,
-  setLogger,
-  step,
-  workflow,
-} from "holdfast";
+import { entity, Fail, type HandlerCode, type Run, request, StepFailed, setLogger, step, workflow } from "holdfast";
 import { testCluster } from "holdfast/testing";
 
 setLogger(() => {});

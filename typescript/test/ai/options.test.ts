@@ -44,7 +44,8 @@ for (const [what, options, message] of REFUSED) {
     const book = t.mock.fn();
     const tools = { book: toolOf(book), manual: tool({ inputSchema: z.object({}), outputSchema: z.string() }) };
     const model = new MockLanguageModelV4({ doGenerate: call("book") });
-    const { run } = await start(t, { model, tools, ...options });
+    const { holdfast, run } = await start(t, { model, tools, ...options });
+    await holdfast.advance();
     await assert.rejects(run.result(), { kind: "held", message });
     assert.equal(book.mock.callCount(), 0);
   });

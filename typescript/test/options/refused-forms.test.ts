@@ -1,7 +1,7 @@
 // Forms that are refused with the right one, and that the journal of an open run may have all the same.
 
 import assert from "node:assert/strict";
-import { describe, test } from "node:test";
+import { test } from "node:test";
 import { type Cx, signal, step, workflow } from "holdfast";
 import { assertNames } from "../support/places.ts";
 import { echo, SharedCluster } from "../support/shared-cluster.ts";
@@ -39,15 +39,12 @@ const FORMS: [code: string, error: string, Call][] = [
   ],
 ];
 
-// A run is quarantined only after its function has failed three times, so these tests wait together.
-describe("a refused form", { concurrency: true }, () => {
-  for (const [code, error, call] of FORMS) {
-    test(`is named with its line, and cannot be caught: ${code}`, async () => {
-      const reason = await cluster.reasonOf(async (cx) => await Promise.try(call, cx, true).catch(() => "caught"));
-      assertNames(reason, `${RegExp.escape(error)} \\(PLACE`, code);
-    });
-  }
-});
+for (const [code, error, call] of FORMS) {
+  test(`a refused form is named with its line, and cannot be caught: ${code}`, async () => {
+    const reason = await cluster.reasonOf(async (cx) => await Promise.try(call, cx, true).catch(() => "caught"));
+    assertNames(reason, `${RegExp.escape(error)} \\(PLACE`, code);
+  });
+}
 
 /** Lets a run begin with the right form, and replays it with the refused one once it has reached `checkpoint`. */
 async function outputAfterChange(call: Call): Promise<unknown> {

@@ -50,6 +50,8 @@ export class SharedCluster {
   /** Returns why a run of this function is quarantined or paused. */
   async reasonOf(code: Code<unknown>, options?: TestWorkerOptions): Promise<string> {
     const run = await this.run(code, options);
+    // A wait for the result notices only after a second that the run is held.
+    await this.holdfast.advance();
     await assert.rejects(run.result(), { kind: "held" });
     const { sentence, evidence } = await run.explain();
     await run.terminate();
