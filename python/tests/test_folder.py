@@ -208,16 +208,17 @@ def test_a_folder_of_a_newer_release_is_named(shop: Shop) -> None:
         shop.client.runs()
 
 
-def test_a_missing_or_an_old_program_is_named(shop: Shop) -> None:
+def test_a_missing_program_or_one_without_the_server_is_named(shop: Shop) -> None:
     host = str(shutil.copy(os.environ["HOLDFAST_HOST"], shop.folder))  # so that no program is beside it
     variables = {"HOLDFAST_ENDPOINTS": shop.address, "HOLDFAST_HOST": host, "HOLDFAST_BIN": "", "PATH": ""}
     missing = run_python("import holdfast; holdfast.Client().runs()", **variables).stderr
     assert "the program holdfast is not on the PATH; install it (for Python, the wheel holdfast_server;" in missing
     assert "the program /gone cannot be started: No such file" in shop.refusal(HOLDFAST_BIN="/gone")
-    old = shop.folder / "old"
-    old.write_text("#!/bin/sh\necho \"error: unrecognized subcommand '$1'\" >&2\nexit 2\n")
-    old.chmod(0o755)
-    assert f"the program {old} is older than release 0.3.0" in shop.refusal(HOLDFAST_BIN=str(old))
+    client_only = shop.folder / "client-only"
+    client_only.write_text("#!/bin/sh\necho \"error: unrecognized subcommand '$1'\" >&2\nexit 2\n")
+    client_only.chmod(0o755)
+    refusal = shop.refusal(HOLDFAST_BIN=str(client_only))
+    assert f"the program {client_only} " in refusal and "was built without the server" in refusal
 
 
 def test_a_folder_with_other_files_is_named_and_stays_as_it_is(shop: Shop) -> None:

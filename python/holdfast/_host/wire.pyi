@@ -453,7 +453,7 @@ class HostCallStep(TypedDict):
     worker: NotRequired[int]
     function: NotRequired[int]
     op: NotRequired[int]
-    # A string with the number, which may have more digits than a language reads. Protocol 1 has the number.
+    # A string with the number, which may have more digits than a language reads.
     fence: str
     input: str
     item: int | None

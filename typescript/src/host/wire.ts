@@ -523,7 +523,7 @@ export interface HostCallStep {
   worker?: number;
   function?: number;
   op?: number;
-  /** A string with the number, which may have more digits than a language reads. Protocol 1 has the number. */
+  /** A string with the number, which may have more digits than a language reads. */
   fence: string;
   input: string;
   item: number | null;
