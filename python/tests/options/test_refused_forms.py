@@ -55,6 +55,11 @@ async def child(cx: hf.Cx) -> int:
 def checkpoint() -> None: ...
 
 
+@hf.step
+def find(probe: hf.Probe[Any]) -> hf.Found[Any]:
+    return hf.Found("absent")
+
+
 def mapping(limit: int) -> Call:
     return lambda cx: cx.map(echo, [1, 2], max_in_flight=limit)
 
@@ -92,6 +97,13 @@ FORMS: dict[str, tuple[Call, Call, str]] = {
     **{function.__name__: (adding(function), adding(typed), NEEDS_TYPE) for function in BY_POSITION},
 }
 """A refused call, the right one, which has the same journal, and the error."""
+FORMS_OF_HOST: dict[str, tuple[Call, Call, str]] = {
+    "at most once with a probe": (
+        lambda cx: cx.step(echo, 1, at_most_once=True, reconcile=find),
+        lambda cx: cx.step(echo, 1, reconcile=find),
+        "step echo is at most once and also has the option reconcile, but only one of them can apply",
+    ),
+}
 
 
 @pytest.mark.parametrize("form", FORMS)
@@ -107,9 +119,26 @@ def test_a_form_is_refused_with_its_line_and_cannot_be_caught(holdfast: Cluster,
     assert error in reason and f"{__file__}:" in reason
 
 
-@pytest.mark.parametrize("form", FORMS)
+@pytest.mark.parametrize("form", FORMS_OF_HOST)
+def test_the_host_refuses_a_form(holdfast: Cluster, form: str) -> None:
+    refused, _, error = FORMS_OF_HOST[form]
+
+    @hf.workflow
+    async def calling(cx: hf.Cx) -> None:
+        await refused(cx)
+
+    assert error in reason_of(holdfast, calling, find)
+
+
+def test_the_host_refuses_the_id_of_a_signal_without_a_signal(holdfast: Cluster) -> None:
+    holdfast.serve(child)
+    with pytest.raises(hf.ClientError, match="has the ID of a signal, but no signal; add the signal"):
+        holdfast.start(child, "run", signal_id="event-1")
+
+
+@pytest.mark.parametrize("form", FORMS | FORMS_OF_HOST)
 def test_a_run_that_has_passed_a_refused_form_replays_and_goes_on(holdfast: Cluster, form: str) -> None:
-    refused, call, _ = FORMS[form]
+    refused, call, _ = (FORMS | FORMS_OF_HOST)[form]
     outputs = []
 
     @hf.workflow
@@ -118,7 +147,7 @@ def test_a_run_that_has_passed_a_refused_form_replays_and_goes_on(holdfast: Clus
         await cx.sleep(3600)
         await cx.step(checkpoint)
 
-    holdfast.serve(calling, child, echo, checkpoint)
+    holdfast.serve(calling, child, echo, find, checkpoint)
     run = holdfast.start(calling, "run")
     holdfast.advance(60)
     call = refused

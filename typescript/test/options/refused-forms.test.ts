@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Cx, signal, step, workflow } from "holdfast";
+import { type Cx, Found, probe, signal, step, workflow } from "holdfast";
 import { assertNames } from "../support/places.ts";
 import { echo, SharedCluster } from "../support/shared-cluster.ts";
 
@@ -10,6 +10,7 @@ const cluster = await SharedCluster.start();
 const { holdfast } = cluster;
 const go = signal("go");
 const checkpoint = step("checkpoint", () => {});
+const find = probe("find", echo, () => Found.absent);
 const child = workflow("child", async () => 1);
 await holdfast.serve({ workflows: [child], steps: [checkpoint] });
 
@@ -46,6 +47,18 @@ for (const [code, error, call] of FORMS) {
   });
 }
 
+const probing: Call = (cx, isRefused) => cx.step(echo, 1, { atMostOnce: isRefused, reconcile: find });
+
+test("the host refuses a probe for a step that is at most once", async () => {
+  const reason = await cluster.reasonOf((cx) => probing(cx, true), { steps: [find] });
+  assert.match(reason, /step echo is at most once and also has the option reconcile, but only one of them can apply/);
+});
+
+test("the host refuses the ID of a signal without a signal", async () => {
+  const start = holdfast.start(child, "child-1", undefined, { signalId: "event-1" });
+  await assert.rejects(start, /has the ID of a signal, but no signal; add the signal/);
+});
+
 /** Lets a run begin with the right form, and replays it with the refused one once it has reached `checkpoint`. */
 async function outputAfterChange(call: Call): Promise<unknown> {
   let isRefused = false;
@@ -55,7 +68,7 @@ async function outputAfterChange(call: Call): Promise<unknown> {
       hasReplayed ||= isRefused;
       return call(cx, isRefused);
     },
-    { steps: [checkpoint] },
+    { steps: [checkpoint, find] },
   );
   await holdfast.advance("1m");
   isRefused = true;
@@ -65,7 +78,7 @@ async function outputAfterChange(call: Call): Promise<unknown> {
   return output;
 }
 
-for (const [code, , call] of FORMS) {
+for (const [code, , call] of [...FORMS, ["reconcile", "", probing] as const]) {
   test(`a run that has passed a refused form replays and goes on: ${code}`, async () => {
     const output = await outputAfterChange(async (cx, isRefused) => {
       await call(cx, isRefused);
