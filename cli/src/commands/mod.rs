@@ -23,7 +23,6 @@ pub mod doctor;
 pub mod help;
 pub mod key;
 mod leftovers;
-mod level;
 pub mod limit;
 pub mod listing;
 pub mod man;

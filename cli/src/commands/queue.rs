@@ -61,8 +61,7 @@ fn join_partitions(parts: Vec<wire::QueueInfo>) -> Vec<wire::QueueInfo> {
                 .extend_from_slice(&part.largest_tenants);
             queue.local_steps += part.local_steps;
             queue.steps_at_limits += part.steps_at_limits;
-            let in_use = queue.places_in_use.zip(part.places_in_use);
-            queue.places_in_use = in_use.map(|(left, right)| left + right);
+            queue.places_in_use = Some(queue.places_in_use() + part.places_in_use());
             let times = [queue.oldest_ready_unix_ms, part.oldest_ready_unix_ms];
             let times = times.into_iter().filter(|since| *since > 0);
             queue.oldest_ready_unix_ms = times.min().unwrap_or(0);
@@ -112,19 +111,14 @@ fn cells(queue: &wire::QueueInfo) -> Vec<String> {
         0 => terminal::marked(Mark::NeedsAttention, "none"),
         workers => workers.to_string(),
     };
-    // Leaders before release 0.4.0 report none of these numbers.
-    let if_reported = |count: u64| match queue.places_in_use {
-        Some(_) => count.to_string(),
-        None => "unknown".to_owned(),
-    };
     vec![
         queue.name.clone(),
         queue.depth.to_string(),
-        if_reported(queue.local_steps),
+        queue.local_steps.to_string(),
         time::display_or_dash(queue.oldest_ready_unix_ms),
-        if_reported(queue.steps_at_limits),
+        queue.steps_at_limits.to_string(),
         workers,
-        if_reported(queue.places_in_use()),
+        queue.places_in_use().to_string(),
         capacity(queue),
     ]
 }

@@ -53,8 +53,6 @@ impl ServeFolder {
     pub fn call(self) -> Result<(), Failure> {
         let ignored = Overrides::from_environment().ignored_variables();
         ignored.iter().for_each(output::eprint);
-        // Clients of release 0.3.0 do not check this.
-        folder::verify_on_demand(&self.folder).map_err(Failure::error)?;
         if self.only_keeps {
             return self.keep_for_running_node();
         }
@@ -75,7 +73,7 @@ impl ServeFolder {
         notes.iter().for_each(output::eprint);
         if read()? != before {
             output::eprint(
-                "the node of the folder runs already, and applies this at its next start; a longer retention applies now, unless the node has release 0.3.0",
+                "the node of the folder runs already, and applies this at its next start; a longer retention applies now",
             );
         }
         Ok(())

@@ -120,7 +120,6 @@ async fn cluster_with_runs() -> (TestCluster, Process) {
     let worker = test.worker("desk");
     test.wait_served("order", 1).await;
     for line in [
-        // Before the feature level rises, schedules wait for it, and runs have no warnings.
         "schedule create rare --workflow order --input plain --every 1000d --attr customer=ada",
         &format!(
             "run start order plain --id done --attr customer=ada --attr greeting={} --wait",

@@ -56,7 +56,6 @@ fn json_arrives_as_it_was_sent_and_equal_numbers_are_equal_input() {
             ..ClusterOptions::default()
         };
         let test = TestCluster::start(options).await;
-        wait_second_level(&test).await;
         let worker = test.worker("echo");
         test.wait_served("echo", 1).await;
         (test, worker)
@@ -73,19 +72,6 @@ fn json_arrives_as_it_was_sent_and_equal_numbers_are_equal_input() {
     });
     runtime.block_on(a_codec_hides_payloads_from_nodes(&test));
     runtime.block_on(a_mebibyte_arrives_as_it_was_sent(&test));
-}
-
-/// At the first feature level, a new cluster compares inputs as the first release does.
-async fn wait_second_level(test: &TestCluster) {
-    test.wait_until("the second feature level", async |test| {
-        let metrics = test.cluster.text(1, "/metrics").await.ok()?;
-        let levels = metrics
-            .lines()
-            .filter(|line| line.starts_with("holdfast_feature_level{"))
-            .filter_map(|line| line.rsplit(' ').next()?.parse::<u32>().ok());
-        levels.max().filter(|level| *level >= 2).map(drop)
-    })
-    .await;
 }
 
 /// Checks a property with generated values. Each case gets its own run id.

@@ -7,7 +7,6 @@ use holdfast::{
     ClientError,
     wire::{EffectState, RestartPreview},
 };
-use holdfast_proto::codes;
 
 use super::is_refused_by_run;
 use crate::{commands::leftovers, output, words};
@@ -31,7 +30,7 @@ pub(super) async fn describe(
     while let Some((run, preview)) = previews.next().await {
         let preview = match preview {
             Ok(preview) => preview,
-            Err(error) if is_refused_by_run(&error) && !is_unknown_call(&error) => {
+            Err(error) if is_refused_by_run(&error) => {
                 refusals.push(format!("{run}: {}", output::one_line(error)));
                 continue;
             }
@@ -102,11 +101,6 @@ fn describe_step((step, repeats): (&String, &Repeats)) -> String {
         ));
     }
     parts.join("; ")
-}
-
-/// Whether a node of an older release may have answered, which does not know the call.
-fn is_unknown_call(error: &ClientError) -> bool {
-    matches!(error, ClientError::Refused { code, .. } if code == codes::INVALID_INPUT.id)
 }
 
 #[cfg(test)]

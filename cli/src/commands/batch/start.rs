@@ -7,7 +7,6 @@ mod cells;
 mod columns;
 mod dates;
 mod doubts;
-mod earlier_inputs;
 mod encoding;
 mod formats;
 mod input;
@@ -42,7 +41,6 @@ use crate::{
 };
 use cells::ColumnType;
 use dates::DateOrder;
-use earlier_inputs::EarlierInputs;
 use input::Input;
 use numbers::DecimalMark;
 use plan::Plan;
@@ -165,11 +163,7 @@ impl Start {
             preview::print_rows(&[], format);
             return Ok(());
         }
-        let earlier = match existing.all {
-            0 => EarlierInputs::default(),
-            _ => EarlierInputs::read(&text, &self.layout, &input.current),
-        };
-        let outcome = send::start_all(client, &self, &plan.rows, &earlier, format).await;
+        let outcome = send::start_all(client, &self, &plan.rows, format).await;
         report.print(&outcome.refused);
         plan.refused.extend(outcome.refused.iter().cloned());
         output::eprint(format!(

@@ -50,7 +50,6 @@ pub(crate) async fn sender(cx: Cx, counter: String) -> Result<(), Fail> {
     Ok(())
 }
 
-/// It is a worker of its own, so that the other benchmarks also measure clusters whose feature level has no entities.
 pub fn entity_worker(client: &Client) -> Worker {
     let increase = async |count: &mut u64, _: Cx, amount: u64| {
         *count += amount;

@@ -38,8 +38,7 @@ pub(super) async fn print(client: &Client, globals: &Globals) -> Result<(), Fail
         output::print_item(format, &ids.join("\n"), &json::cluster(&status));
     }
     outsiders.iter().for_each(output::eprint);
-    // Nodes of an older release do not report whether there is a quorum.
-    if status.has_quorum == Some(false) {
+    if !status.has_quorum() {
         return Err(Failure::new(Exit::NoCluster, quorum_advice(&status)));
     }
     Ok(())
@@ -67,7 +66,7 @@ fn status_lines(status: &wire::ClusterStatusReply) -> Vec<String> {
     if replicas.peek().is_some() && !replicas.any(|replica| replica.node == this) {
         lines.push(format!("node {this} is not a member of the cluster"));
     }
-    lines.extend(health(status));
+    lines.push(health(status));
     if !status.preferred_site.is_empty() {
         lines.push(format!("leaders prefer site {}", status.preferred_site));
     }
@@ -91,25 +90,25 @@ fn replica(status: &wire::ClusterStatusReply, node: u64) -> Option<&wire::Replic
     known.min_by_key(|replica| replica.up)
 }
 
-/// How many nodes are up and may still fail; `None` from nodes of an older release.
-fn health(status: &wire::ClusterStatusReply) -> Option<String> {
-    let has_quorum = status.has_quorum?;
+/// How many nodes are up and may still fail.
+fn health(status: &wire::ClusterStatusReply) -> String {
+    let has_quorum = status.has_quorum();
     // A node that is shut out counts the others as down, or does not know them.
     if !has_quorum && cluster_warnings::shut_out(status).is_some() {
         let node = status.answering_node;
-        return Some(format!(
+        return format!(
             "node {node} takes no part in the cluster, and cannot tell whether a majority works without it"
-        ));
+        );
     }
     let replicas = status.nodes.iter();
     let replicas = replicas.filter_map(|node| replica(status, node.node));
     let up = replicas.filter(|replica| replica.up == Some(true)).count();
     let up = format!("{up} of {} nodes up", status.nodes.len());
-    Some(match (has_quorum, status.may_fail) {
+    match (has_quorum, status.may_fail) {
         (false, _) => format!("no quorum: {up}"),
         (true, 0) => format!("{up}, no more may fail"),
         (true, more) => format!("{up}, {more} more may fail"),
-    })
+    }
 }
 
 fn node_line(status: &wire::ClusterStatusReply, node: &wire::NodeInfo) -> String {
@@ -381,17 +380,5 @@ mod tests {
         let text = status_lines(&status).join("\n");
         let progress = "node 1 copying the state, 45 % of about 5.1 GB";
         assert!(text.contains(progress), "{text}");
-    }
-
-    #[test]
-    fn a_status_from_an_older_release_does_not_say_which_nodes_are_up() {
-        let mut status = without_quorum();
-        status.has_quorum = None;
-        for replica in &mut status.groups[0].replicas {
-            replica.up = None;
-        }
-        let text = status_lines(&status).join("\n");
-        assert!(!text.contains("down") && !text.contains("quorum"), "{text}");
-        assert!(text.contains("leader 2"), "{text}");
     }
 }

@@ -89,7 +89,7 @@ impl Survey {
         let best = answers.iter().min_by_key(|answer| {
             let status = &answer.status;
             let has_members = !status.nodes.is_empty();
-            Reverse((has_quorum(status), status.problem.is_empty(), has_members))
+            Reverse((status.has_quorum(), status.problem.is_empty(), has_members))
         })?;
         let others = answers.iter().filter(|answer| {
             let (status, best) = (&answer.status, &best.status);
@@ -103,13 +103,8 @@ impl Survey {
     }
 }
 
-/// Nodes of an older release do not report whether there is a quorum.
-fn has_quorum(status: &wire::ClusterStatusReply) -> bool {
-    status.has_quorum != Some(false)
-}
-
 fn works(status: &wire::ClusterStatusReply) -> bool {
-    has_quorum(status) && status.problem.is_empty()
+    status.has_quorum() && status.problem.is_empty()
 }
 
 fn describe_outsider(answer: &Answer<'_>, best: &wire::ClusterStatusReply) -> Option<String> {
@@ -124,7 +119,7 @@ fn describe_outsider(answer: &Answer<'_>, best: &wire::ClusterStatusReply) -> Op
              other; its log says which"
         ));
     }
-    (has_quorum(best) && !has_quorum(status)).then(|| {
+    (best.has_quorum() && !status.has_quorum()).then(|| {
         format!(
             "{node} does not reach the majority, which works without it; if this lasts, check its log and the network"
         )

@@ -7,7 +7,6 @@ use holdfast_proto::resources::workflows::MovedRun;
 
 use super::check::Accept;
 use crate::{
-    commands::level,
     commands::run_id::{ids_in_file, with_hint, without_repeats},
     output::{self, Exit, Failure, Format},
     progress::Progress,
@@ -37,9 +36,6 @@ pub(crate) async fn move_runs(
     options: &MoveOptions,
     format: Format,
 ) -> Result<(), Failure> {
-    if options.at_fold {
-        level::require_0_4_0(client, "--at-fold").await?;
-    }
     let ids = match ids.as_slice() {
         [stdin] if stdin == "-" => ids_in_file(Path::new(stdin))?,
         _ => ids,

@@ -13,7 +13,7 @@ use crate::output::Failure;
 /// The two packages, as the names of their wheels begin.
 const PACKAGE: &str = "holdfast";
 const SERVER: &str = "holdfast_server";
-/// Ends the version of the server's wheel since release 0.4.0. `python/wheels/version.py` says why.
+/// Ends the version of the server's wheel. `python/wheels/version.py` says why.
 const LOCAL_LABEL: &str = "+local";
 
 /// The version of this program as Python spells it.

@@ -15,13 +15,8 @@ use tonic::{Request, Response, Status, Streaming, transport::Server};
 
 use crate::output::Failure;
 
-/// Workers can replay journals since this version of their protocol.
-const REPLAYS: u32 = 3;
-/// Journals can have requests and streams since this version.
-const REQUESTS_AND_STREAMS: u32 = 6;
-/// Workers can have entities since this version, which is the newest.
-const ENTITIES: u32 = 7;
-const NEWEST: u32 = 8;
+/// The version of the protocol between workers and nodes.
+const PROTOCOL: u32 = 9;
 /// Messages that wait for a worker. Its stream slows the sender down.
 const QUEUED_MAX: usize = 16;
 const BEAT_MS: u64 = 1_000;
@@ -111,26 +106,9 @@ impl ConnectedWorker {
 
     /// Lets the worker replay these runs, and returns those that its code does not fit.
     pub async fn replay(&mut self, runs: Vec<wire::Drive>) -> Result<Vec<wire::Misfit>, Failure> {
-        if self.hello.protocol_max < REPLAYS {
-            let message =
-                "the worker cannot replay journals; build it with the SDK of this release";
+        if self.hello.protocol_max < PROTOCOL {
+            let message = "the SDK of the worker is too old; build it with the SDK of this release";
             return Err(Failure::error(message));
-        }
-        if self.hello.protocol_max < REQUESTS_AND_STREAMS
-            && let Some(run) = runs.iter().find(|run| has_requests_or_streams(run))
-        {
-            return Err(Failure::error(format!(
-                "run {} has requests or streams, which the worker does not know; build it with the SDK of this release",
-                run.run
-            )));
-        }
-        if self.hello.protocol_max < ENTITIES
-            && let Some(run) = runs.iter().find(|run| run.entity.is_some())
-        {
-            return Err(Failure::error(format!(
-                "run {} is an entity, which the worker does not know; build it with the SDK of this release",
-                run.run
-            )));
         }
         let parts: Vec<wire::Drive> = runs.into_iter().flat_map(in_parts).collect();
         let mut left = parts.len();
@@ -158,17 +136,6 @@ impl ConnectedWorker {
         };
         drop(self.to_worker.send(Ok(message)).await);
     }
-}
-
-fn has_requests_or_streams(run: &wire::Drive) -> bool {
-    use wire::intent::Kind;
-    let mut intents = run.rows.iter().flat_map(|row| &row.intents);
-    intents.any(|intent| {
-        matches!(
-            intent.kind,
-            Some(Kind::Receive(_) | Kind::Reply(_) | Kind::Emit(_))
-        )
-    })
 }
 
 /// Splits a run into messages with one row each, because a whole journal may be too large for one.
@@ -239,7 +206,7 @@ impl work_server::Work for Services {
         tokio::spawn(read(inbound, to_worker.clone(), forward));
         let welcome = wire::Welcome {
             session: 1,
-            protocol: NEWEST.min(hello.protocol_max),
+            protocol: PROTOCOL.min(hello.protocol_max),
             beat_ms: BEAT_MS,
             term_ms: TERM_MS,
             ..Default::default()
@@ -314,6 +281,24 @@ cluster! {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_worker_with_an_older_protocol_is_refused() {
+        let replay = async |protocol_max| {
+            let mut worker = ConnectedWorker {
+                hello: wire::Hello {
+                    protocol_max,
+                    ..Default::default()
+                },
+                to_worker: mpsc::channel(1).0,
+                answers: mpsc::unbounded_channel().1,
+            };
+            worker.replay(Vec::new()).await
+        };
+        assert!(replay(9).await.is_ok());
+        let refusal = replay(8).await.unwrap_err().message;
+        assert!(refusal.contains("the SDK of this release"), "{refusal}");
+    }
 
     #[test]
     fn a_journal_is_sent_one_row_at_a_time() {

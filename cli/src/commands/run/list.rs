@@ -72,9 +72,8 @@ impl List {
         if self.stuck {
             let mut others = self.filter.clone();
             others.status = vec![Status::Waiting, Status::Ready, Status::Running];
-            // An older node ignores this filter.
             let full = others.runs(client).queue_full();
-            found.extend(self.read(full, |run| run.queue_full).await?);
+            found.extend(self.read(full, |_| true).await?);
             found.extend(self.at_stalled_workers(client, others.runs(client)).await?);
             found.sort_by_key(|run| std::cmp::Reverse(run.started_unix_ms));
         }

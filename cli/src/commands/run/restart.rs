@@ -11,14 +11,10 @@ use holdfast_proto::{
 
 use crate::{
     commands::leftovers,
-    commands::level::{self, level_of},
     commands::run_id::AnyRun,
     output::{self, Exit, Failure},
     parse, terminal, words,
 };
-
-/// The feature level from which on nodes can restart a run from the beginning.
-const RESTART_LEVEL: u32 = 4;
 
 /// How to restart a run.
 #[derive(clap::Args)]
@@ -49,9 +45,6 @@ pub struct RestartOptions {
 impl RestartOptions {
     /// Returns `None` if the person does not confirm the restart.
     pub async fn apply(&self, client: &Client, run: &AnyRun) -> Result<Option<String>, Failure> {
-        if self.earlier {
-            level::require_0_4_0(client, "--earlier").await?;
-        }
         let json = self.input.as_deref().map(parse::json).transpose();
         let json = json.map_err(Failure::usage)?;
         let typed_id = self.request_id.clone();
@@ -69,18 +62,14 @@ impl RestartOptions {
             RestartFrom::Failure if is_entity => RestartFrom::Beginning,
             from => from,
         };
-        match run.preview_restart(from).await {
-            Ok(preview) if !self.confirm(&run, from, &preview)? => return Ok(None),
-            // An older node does not know this restart, and would begin at the beginning.
-            Err(error) if from == RestartFrom::Failure && !is_refused(&error, codes::RUN_ENDED) => {
-                return Err(error.into());
-            }
-            // If the restart is refused, its own answer says why.
-            Ok(_) | Err(_) => {}
+        // If the restart is refused, its own answer says why.
+        if let Ok(preview) = run.preview_restart(from).await
+            && !self.confirm(&run, from, &preview)?
+        {
+            return Ok(None);
         }
         let has_changes = json.is_some() || self.timeout.is_some();
-        let is_whole = from == RestartFrom::Beginning;
-        let restarted = if is_whole && (has_changes || level_of(client).await? < RESTART_LEVEL) {
+        let restarted = if from == RestartFrom::Beginning && has_changes {
             let json = json.as_deref();
             start_again(client, &run, &request_id, json, self.timeout).await
         } else {

@@ -113,7 +113,7 @@ fn status_of(run: &wire::RunDescription) -> Status {
     Status::of(run.summary.clone().unwrap_or_default().status())
 }
 
-/// Nodes of an older release have no streams, and the details of a run must not depend on them.
+/// The details of a run are also printed if its streams cannot be read in time.
 async fn stream_lines(run: &AnyRun) -> Vec<String> {
     let listed = tokio::time::timeout(EXPLAIN_TIMEOUT, run.streams()).await;
     let listed = listed.ok().and_then(Result::ok).unwrap_or_default();

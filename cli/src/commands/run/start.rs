@@ -3,10 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use clap::{ValueEnum, builder::NonEmptyStringValueParser};
-use holdfast::{
-    Client, Ended, StartOverlap, Status,
-    wire::{RunStatus, StartReply},
-};
+use holdfast::{Client, Ended, StartOverlap, Status, wire::StartReply};
 use holdfast_proto::{forms, names, resources::runs::Warning};
 use serde_json::Value;
 
@@ -100,7 +97,7 @@ impl Start {
         })?;
         let is_merged = run.id() != id;
         reply.created = !is_merged && self.has_started(&reply);
-        let status = status(&run, &reply).await?;
+        let status = Status::of(reply.status());
         let version = format!("{}@v{}", self.workflow, reply.version);
         let message = match (reply.created, status) {
             _ if is_merged => format!("{version}: run {} has taken this start", run.id()),
@@ -234,15 +231,6 @@ impl Start {
         ];
         let typed = options.into_iter().filter(|(_, is_typed)| *is_typed);
         typed.map(|(option, _)| option).collect()
-    }
-}
-
-/// Nodes of an older release do not send the status in their reply.
-async fn status(run: &AnyRun, reply: &StartReply) -> Result<Status, Failure> {
-    match reply.status() {
-        RunStatus::Unspecified if reply.created => Ok(Status::Ready),
-        RunStatus::Unspecified => Ok(run.status().await?),
-        known => Ok(Status::of(known)),
     }
 }
 

@@ -36,11 +36,6 @@ impl History {
             span: span.into(),
         };
         let history = client.workflow_history(request).await?;
-        if !history.recording {
-            output::eprint(
-                "The cluster records durations once all nodes have release 0.6.0 or a later one",
-            );
-        }
         if format == Format::Table {
             lines(&history).iter().for_each(output::print);
         } else {

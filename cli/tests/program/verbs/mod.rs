@@ -98,16 +98,6 @@ async fn cluster_with_worker() -> (TestCluster, Process) {
     (test, worker)
 }
 
-/// The same in a cluster that refuses inputs which the workflow cannot read. Nodes store the type of the input from the
-/// second feature level on.
-async fn cluster_that_checks_inputs() -> (TestCluster, Process) {
-    let test = TestCluster::one_node().await;
-    test.wait_newest_level().await;
-    let worker = test.worker("v1");
-    test.wait_served("order", 1).await;
-    (test, worker)
-}
-
 /// Starts a run that waits for approval.
 async fn start_waiting(test: &TestCluster, id: &str) {
     test.call(&format!("run start order waits --id {id}"))

@@ -4,7 +4,7 @@ use holdfast_proto::address;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::cluster_that_checks_inputs;
+use super::cluster_with_worker;
 use crate::support::{TestCluster, call_args};
 
 /// Sends a request that has to succeed. Returns the warnings and the body of the response.
@@ -32,7 +32,7 @@ fn header(typed: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_plain_number_in_an_option_is_in_seconds_with_a_warning() {
-    let (test, _worker) = cluster_that_checks_inputs().await;
+    let (test, _worker) = cluster_with_worker().await;
     let times = "--every 30 --catch-up 120 --jitter 5 --timeout 3600";
     let created = test.call(&format!(
         "schedule create often --workflow order --input waits {times}"
@@ -62,7 +62,7 @@ async fn a_plain_number_in_an_option_is_in_seconds_with_a_warning() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_plain_number_over_http_is_in_seconds_with_a_warning() {
-    let (test, _worker) = cluster_that_checks_inputs().await;
+    let (test, _worker) = cluster_with_worker().await;
     let (warnings, _) = send(
         &test,
         Method::PUT,

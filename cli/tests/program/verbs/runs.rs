@@ -9,7 +9,7 @@ use futures::future::join_all;
 use holdfast::Status;
 use serde_json::Value;
 
-use super::{ORDER, cluster_that_checks_inputs, cluster_with_worker, start_waiting, table};
+use super::{ORDER, cluster_with_worker, start_waiting, table};
 use crate::support::{CommandOutput, TestCluster, without_spans};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -167,8 +167,7 @@ async fn start_scheduled(test: &TestCluster, count: u32) {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_attribute_that_cannot_be_stored_is_a_warning_on_the_run() {
     let (test, _worker) = cluster_with_worker().await;
-    // A priority and warnings need the same feature level, and a start with a priority waits for it.
-    let start = "run start order plain --id one --priority 1 --wait";
+    let start = "run start order plain --id one --wait";
     test.call(&format!(
         "{start} --attr gift\u{200b}wrap=true --attr coupon= --attr express=true"
     ))
@@ -307,7 +306,7 @@ async fn the_result_and_the_journal_of_a_run_are_shown_in_every_format() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_finished_run_can_be_restarted_with_the_same_input_attributes_and_timeout() {
-    let (test, _worker) = cluster_that_checks_inputs().await;
+    let (test, _worker) = cluster_with_worker().await;
     let no_text = |typed: u32| {
         format!(
             "[HF3002] input: expected a text in quotes, found a whole number; the shell removes quotes, so type '\"{typed}\"' for a text"

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use holdfast::{Cx, Status, Worker, Workflow, wire::TimeOutcome};
 
-use super::{cluster_that_checks_inputs, cluster_with_worker, table};
+use super::{cluster_with_worker, table};
 use crate::support::{CommandOutput, TIMEOUT, TestCluster};
 
 /// Creates a schedule that starts no run by itself during the test.
@@ -114,7 +114,7 @@ async fn runs_of_a_schedule_are_started_by_hand() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wrong_schedule_is_refused_with_what_to_do() {
-    let (test, _worker) = cluster_that_checks_inputs().await;
+    let (test, _worker) = cluster_with_worker().await;
     create(&test, "0 9 30 2 *", "UTC").fails_with(
         2,
         "[HF3002] cron: no date ever matches this; check its day and its month",
@@ -150,7 +150,7 @@ async fn a_wrong_schedule_is_refused_with_what_to_do() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_update_changes_the_options_that_are_typed_and_keeps_the_rest() {
-    let (test, _worker) = cluster_that_checks_inputs().await;
+    let (test, _worker) = cluster_with_worker().await;
     create(&test, "0 9 29 2 *", "Europe/Berlin").exits_with(0, &[]);
     test.call("schedule pause leap --reason holidays")
         .exits_with(0, &[]);
@@ -257,7 +257,7 @@ async fn after_an_outage_skip_runs_the_newest_time_and_queue_runs_all() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_schedule_names_the_open_run_that_holds_it_back() {
-    let (test, _worker) = cluster_that_checks_inputs().await;
+    let (test, _worker) = cluster_with_worker().await;
     test.call("schedule create tick --workflow order --input waits --every 1s")
         .exits_with(0, &[]);
     let blocking = test.wait_until("the schedule is overdue", async |test| {

@@ -8,10 +8,10 @@ use holdfast_proto::{address, forms, path};
 use proptest::{prelude::*, sample::select, strategy::ValueTree, test_runner::TestRunner};
 use serde_json::{Value, json};
 
-use super::cluster_that_checks_inputs;
+use super::cluster_with_worker;
 use crate::{
     conformance::python,
-    support::{ClusterOptions, CommandOutput, TestCluster, holdfast},
+    support::{CommandOutput, TestCluster, holdfast},
 };
 
 /// As a Mac may write it, and in its normal form.
@@ -101,7 +101,7 @@ async fn start_in_both_ways(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_duration_means_the_same_on_every_way_in_or_is_refused_by_name() {
-    let (test, _worker) = cluster_that_checks_inputs().await;
+    let (test, _worker) = cluster_with_worker().await;
     let units = [
         ("", 0),
         ("M", 0),
@@ -152,7 +152,7 @@ async fn a_duration_means_the_same_on_every_way_in_or_is_refused_by_name() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_time_means_the_same_on_every_way_in_and_other_numbers_are_refused_by_name() {
-    let (test, _worker) = cluster_that_checks_inputs().await;
+    let (test, _worker) = cluster_with_worker().await;
     let times = (4_000_000_000..5_000_000_000_i64, 0..4_usize);
     for (case, (unix, form)) in samples(times, 8).into_iter().enumerate() {
         let time = jiff::Timestamp::from_second(unix).unwrap();
@@ -183,7 +183,7 @@ async fn a_time_means_the_same_on_every_way_in_and_other_numbers_are_refused_by_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_attribute_is_found_however_it_was_written_or_the_reply_names_it() {
-    let (test, _worker) = cluster_that_checks_inputs().await;
+    let (test, _worker) = cluster_with_worker().await;
     let attributes = json!({ "kg": 12.5, "Straße": "Bonn ", "Kunde Nr": 7, "name": TYPED, "tags": ["a"], "a=b": 1 });
     let body =
         json!({ "workflow": "order", "id": "sent", "input": "waits", "attributes": attributes });
@@ -236,64 +236,6 @@ async fn any_printable_text_is_a_name_and_a_redacted_export_has_none_of_it() {
     let step = &exported["journal"][0]["intents"][1];
     assert_eq!(step["limits"], json!([format!("mail:{NORMAL}")]));
     worker.abort();
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn wide_names_wait_until_all_nodes_are_upgraded() {
-    let folder = tempfile::tempdir().unwrap();
-    let data = folder.path().join("n1");
-    std::fs::create_dir_all(&data).unwrap();
-    holdfast_node::storage::release::LevelHold::in_folder(&data)
-        .set(true)
-        .unwrap();
-    let test = TestCluster::start(ClusterOptions {
-        nodes: 1,
-        folder: Some(folder.path()),
-        ..ClusterOptions::default()
-    })
-    .await;
-    let plain = Worker::new(&test.client, "mails").workflow(MAIL, mail);
-    let plain = tokio::spawn(plain.run_until(pending()));
-    let wide = tokio::spawn(
-        Worker::new(&test.client, NORMAL)
-            .step(SEND, send)
-            .run_until(pending()),
-    );
-    test.wait_served("mail", 1).await;
-    let start = async |mut body: Value| {
-        body["workflow"] = "mail".into();
-        body["input"] = NORMAL.into();
-        http(&test, "/runs", Some(body)).await
-    };
-    let refused = start(json!({ "id": NORMAL })).await.to_string();
-    assert!(
-        refused.contains("a name such as") && refused.contains("upgrade.hold"),
-        "{refused}"
-    );
-    let started = start(json!({ "id": "plain", "attributes": { NORMAL: 1 } })).await;
-    assert_eq!(
-        started["warnings"][0]["left_out"],
-        format!("attribute {NORMAL}")
-    );
-    test.wait_status("plain", Status::Quarantined).await;
-    test.call("run explain plain")
-        .exits_with(0, &["a name such as"]);
-    assert!(!test.call("worker list").stdout.contains("neil"));
-
-    test.call("cluster set upgrade.hold=false")
-        .exits_with(0, &[]);
-    test.wait_newest_level().await;
-    assert_eq!(start(json!({ "id": NORMAL })).await["created"], true);
-    let is_connected = async |test: &TestCluster| {
-        test.call("worker list")
-            .stdout
-            .contains(NORMAL)
-            .then_some(())
-    };
-    test.wait_until("the worker of the queue connects", is_connected)
-        .await;
-    plain.abort();
-    wide.abort();
 }
 
 #[test]
@@ -412,7 +354,7 @@ fn the_python_worker_reads_the_same_file_as_all_other_programs_or_none() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_tenant_is_any_printable_text_or_an_integer_and_stays_after_a_restart() {
-    let (test, _worker) = cluster_that_checks_inputs().await;
+    let (test, _worker) = cluster_with_worker().await;
     for tenant in start_in_both_ways(&test, "text", "tenant", TYPED, "tenant").await {
         assert_eq!(tenant, Ok(json!(NORMAL)));
     }
@@ -435,7 +377,7 @@ async fn a_tenant_is_any_printable_text_or_an_integer_and_stays_after_a_restart(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_runs_of_a_schedule_have_its_current_tenant() {
-    let (test, _worker) = cluster_that_checks_inputs().await;
+    let (test, _worker) = cluster_with_worker().await;
     let tenant_of_next_run = || {
         let id = test.call("schedule trigger rare").stdout;
         test.call(&format!("run show {} -o json", id.trim_end()))

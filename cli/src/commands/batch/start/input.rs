@@ -6,10 +6,9 @@ use holdfast_proto::shape::{self, Shape};
 use super::{Layout, plan::Plan};
 use crate::{
     commands::listing::correct_workflow,
-    output::{self, Exit, Failure},
+    output::{Exit, Failure},
 };
 
-#[derive(Default)]
 pub(super) struct Input {
     /// The shape in the current version. It is empty if nothing is known about the input.
     pub current: Shape,
@@ -55,23 +54,15 @@ impl Input {
 
     async fn read_as_starter(client: &Client, workflow: &str) -> Result<Self, Failure> {
         let name = workflow.to_owned();
-        match client.workflow_input(wire::GetInputRequest { name }).await {
-            Ok(reply) => Self::parse(&reply.input_shapes).ok_or_else(|| {
-                let message = format!(
-                    "not found: no worker has registered the workflow {workflow}, or the key is limited to other workflows"
-                );
-                Failure::new(Exit::NotFound, message)
-            }),
-            // Nodes before 0.4.0 do not know the call.
-            Err(error @ (ClientError::NotAllowed(_) | ClientError::Refused { .. })) => {
-                output::eprint(format!(
-                    "The types of the input cannot be read, so rows of the preview may still be refused or fail; use an operator key, or upgrade the nodes to 0.4.0 ({})",
-                    output::one_line(error)
-                ));
-                Ok(Self::default())
-            }
-            Err(error) => Err(error.into()),
-        }
+        let reply = client
+            .workflow_input(wire::GetInputRequest { name })
+            .await?;
+        Self::parse(&reply.input_shapes).ok_or_else(|| {
+            let message = format!(
+                "not found: no worker has registered the workflow {workflow}, or the key is limited to other workflows"
+            );
+            Failure::new(Exit::NotFound, message)
+        })
     }
 
     fn parse(shapes: &[String]) -> Option<Self> {

@@ -8,7 +8,6 @@ use serde_json::{Value, json};
 
 use super::{
     AT_ONCE, Start,
-    earlier_inputs::EarlierInputs,
     plan::{Refusal, Row},
 };
 use crate::{
@@ -50,12 +49,11 @@ pub(super) async fn start_all(
     client: &Client,
     command: &Start,
     rows: &[Row],
-    earlier: &EarlierInputs,
     format: Format,
 ) -> Outcome {
     let progress = Progress::bar("start", rows.len() as u64);
-    let starts = stream::iter(rows)
-        .map(|row| async move { (row, start_or_find(client, command, row, earlier).await) });
+    let starts =
+        stream::iter(rows).map(|row| async move { (row, start(client, command, row).await) });
     let mut starts = starts.buffered(AT_ONCE);
     let mut interrupted = pin!(signals::interrupted());
     let (mut outcome, mut listed) = (Outcome::default(), Vec::new());
@@ -93,38 +91,13 @@ pub(super) async fn start_all(
     outcome
 }
 
-/// A run also belongs to its row if it has an earlier spelling of the input.
-async fn start_or_find(
-    client: &Client,
-    command: &Start,
-    row: &Row,
-    earlier: &EarlierInputs,
-) -> Result<wire::StartReply, ClientError> {
-    let conflict = match start(client, command, row, &row.input).await {
-        Err(conflict @ ClientError::IdConflict { .. }) => conflict,
-        other => return other,
-    };
-    for input in earlier
-        .of(&row.id)
-        .iter()
-        .filter(|input| **input != row.input)
-    {
-        match start(client, command, row, input).await {
-            Err(error) if is_refused_for_row(&error) => {}
-            other => return other,
-        }
-    }
-    Err(conflict)
-}
-
 async fn start(
     client: &Client,
     command: &Start,
     row: &Row,
-    input: &str,
 ) -> Result<wire::StartReply, ClientError> {
     let options = &command.options;
-    let start = client.start_text(&command.workflow, &row.id, input);
+    let start = client.start_text(&command.workflow, &row.id, &row.input);
     let mut start = start.priority(options.priority);
     if let Some(tenant) = row.tenant.as_ref().or(options.tenant.as_ref()) {
         start = start.tenant(tenant);
@@ -165,8 +138,6 @@ fn line(row: &Row, reply: &wire::StartReply, format: Format) -> Option<String> {
 }
 
 fn to_json(row: &Row, reply: &wire::StartReply) -> Value {
-    // Nodes of an older release do not send the status.
-    let status = Some(reply.status()).filter(|status| *status != wire::RunStatus::Unspecified);
-    let status = status.map(|status| json::status(Status::of(status)));
+    let status = json::status(Status::of(reply.status()));
     json!({ "line": row.line, "id": row.id, "created": reply.created, "status": status })
 }
