@@ -270,9 +270,6 @@ fn main() -> ExitCode {
     let matches = command_line().try_get_matches();
     let matches = matches.unwrap_or_else(|error| usage_error(error).exit());
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
-    for warning in parse::unit_warnings(&matches) {
-        output::eprint(format_args!("holdfast: warning: {warning}"));
-    }
     let ended = panic::catch_unwind(AssertUnwindSafe(|| call(cli, &matches)));
     holdfast_proto::stderr::flush();
     match ended {

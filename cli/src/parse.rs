@@ -18,10 +18,7 @@ use holdfast_proto::{
 
 pub use self::{
     attributes::{NamedAttribute, attribute, attribute_of_new_run},
-    times::{
-        Since, end_time, passed_for, past_time, past_time_in, since, time, time_limit,
-        unit_warnings,
-    },
+    times::{Since, end_time, passed_for, past_time, past_time_in, since, time, time_limit},
     values::{json, optional_json, with_quotes_hint},
 };
 

@@ -36,7 +36,7 @@ pub enum DeadLetter {
         #[command(flatten)]
         selection: Selection,
         /// Maximum time to wait for the outcomes
-        #[arg(long, default_value = "5s", conflicts_with = "cause", value_parser = forms::duration_or_seconds)]
+        #[arg(long, default_value = "5s", conflicts_with = "cause", value_parser = forms::duration)]
         within: Duration,
     },
     /// Make the refusals of dead letters final

@@ -55,7 +55,7 @@ pub struct NewKey {
     #[arg(long, value_parser = parse::end_time)]
     expires: Option<SystemTime>,
     /// With the first key: time in which requests without a key stay allowed, e.g. 1h
-    #[arg(long, value_parser = forms::duration_or_seconds)]
+    #[arg(long, value_parser = forms::duration)]
     grace: Option<Duration>,
     /// File to create for the key, instead of printing it
     #[arg(long, value_name = "FILE")]

@@ -94,7 +94,7 @@ pub enum Run {
         #[command(flatten)]
         run: RunIdOrPrefix,
         /// Maximum time to wait
-        #[arg(long, default_value = "30s", value_parser = forms::duration_or_seconds)]
+        #[arg(long, default_value = "30s", value_parser = forms::duration)]
         within: Duration,
     },
     /// Print a view that a run has published
@@ -148,7 +148,7 @@ pub enum Run {
         /// Name of the stream
         stream: String,
         /// Time after which the token expires
-        #[arg(long, default_value = "1h", value_name = "DURATION", value_parser = forms::duration_or_seconds)]
+        #[arg(long, default_value = "1h", value_name = "DURATION", value_parser = forms::duration)]
         valid_for: Duration,
     },
     #[command(flatten)]

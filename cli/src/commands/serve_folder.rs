@@ -24,7 +24,7 @@ use holdfast_proto::{
 };
 use rustix::process::{Signal, getpid, kill_process, setsid};
 
-use super::dev;
+use super::{dev, serve::verify_variables};
 use crate::{
     output::{self, Failure},
     signals,
@@ -51,8 +51,7 @@ pub struct ServeFolder {
 
 impl ServeFolder {
     pub fn call(self) -> Result<(), Failure> {
-        let ignored = Overrides::from_environment().ignored_variables();
-        ignored.iter().for_each(output::eprint);
+        verify_variables(&Overrides::from_environment())?;
         if self.only_keeps {
             return self.keep_for_running_node();
         }

@@ -45,7 +45,7 @@ pub enum Worker {
         #[arg(value_parser = NonEmptyStringValueParser::new())]
         id: String,
         /// Requeue steps that take longer than this, e.g. 5m [default: wait for all]
-        #[arg(long, value_parser = forms::duration_or_seconds)]
+        #[arg(long, value_parser = forms::duration)]
         grace: Option<Duration>,
     },
 }

@@ -5,7 +5,6 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use clap::{ArgMatches, Id};
 use holdfast_proto::forms;
 use jiff::{Timestamp, tz::TimeZone};
 
@@ -139,28 +138,9 @@ pub fn since(text: &str) -> Result<Since, String> {
     }
 }
 
-/// Warns about each option whose duration or rate has a number without a unit.
-pub fn unit_warnings(matches: &ArgMatches) -> Vec<String> {
-    let has_duration = |name: &&str| {
-        matches.try_get_one::<Duration>(name).is_ok()
-            || matches.try_get_one::<(u32, Duration)>(name).is_ok()
-    };
-    let warning = |name: &str| {
-        let typed = matches.get_raw(name)?.next()?.to_str()?;
-        let warning = forms::unit_warning(typed)?;
-        Some(format!("--{} {warning}", name.replace('_', "-")))
-    };
-    let names = matches.ids().map(Id::as_str).filter(has_duration);
-    let mut warnings: Vec<String> = names.filter_map(warning).collect();
-    if let Some((_, subcommand)) = matches.subcommand() {
-        warnings.extend(unit_warnings(subcommand));
-    }
-    warnings
-}
-
 /// The longest time that something may take; 0 for no limit.
 pub fn time_limit(text: &str) -> Result<Duration, String> {
-    let limit = forms::duration_or_seconds(text)?;
+    let limit = forms::duration(text)?;
     Ok(if limit.is_zero() { UNLIMITED } else { limit })
 }
 

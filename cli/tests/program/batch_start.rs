@@ -262,7 +262,7 @@ async fn a_starter_key_previews_and_starts_the_same_runs_as_an_admin_key() {
     preview(&starter).exits_with(1, &["0 new, 2 with a run already"]);
     let with_note = format!("note;id;amount;due;at;mandate\nurgent;{}", row("f"));
     std::fs::write(&file, with_note).unwrap();
-    preview(&starter).exits_with(0, &["1 new", "is not a field"]);
+    preview(&starter).exits_with(2, &["is not a field", "--ignore-column note"]);
     call(&starter, &format!("{start} invoice --dry-run"))
         .exits_with(3, &["limited to other workflows"]);
 }

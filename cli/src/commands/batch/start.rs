@@ -131,7 +131,7 @@ struct RunOptions {
     #[arg(long, value_parser = parse::attribute_of_new_run, hide_short_help = true)]
     attr: Vec<NamedAttribute>,
     /// Timeout of each run, e.g. 3d; 0 for none
-    #[arg(long, value_parser = forms::duration_or_seconds, hide_short_help = true)]
+    #[arg(long, value_parser = forms::duration, hide_short_help = true)]
     timeout: Option<Duration>,
     /// From -100 to 100; the highest gets workers first
     #[arg(long, allow_negative_numbers = true, default_value_t = 0, value_parser = clap::value_parser!(i32).range(-100..=100), hide_short_help = true)]

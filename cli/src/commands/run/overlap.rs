@@ -21,10 +21,10 @@ pub struct Overlap {
     )]
     overlap: Option<Rule>,
     /// With debounce: begin once no start has come for this time
-    #[arg(long, value_parser = forms::duration_or_seconds, requires = "overlap", hide_short_help = true)]
+    #[arg(long, value_parser = forms::duration, requires = "overlap", hide_short_help = true)]
     quiet_time: Option<Duration>,
     /// With debounce or collect: wait for further starts at most this long
-    #[arg(long, value_parser = forms::duration_or_seconds, requires = "overlap", hide_short_help = true)]
+    #[arg(long, value_parser = forms::duration, requires = "overlap", hide_short_help = true)]
     max_wait: Option<Duration>,
     /// With collect: begin once the list has this many items
     #[arg(long, requires = "overlap", hide_short_help = true)]

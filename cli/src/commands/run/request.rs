@@ -35,7 +35,7 @@ pub struct Request {
     #[arg(long, value_name = "ID", value_parser = NonEmptyStringValueParser::new())]
     request_id: Option<String>,
     /// Maximum time to wait
-    #[arg(long, default_value = "30s", value_parser = forms::duration_or_seconds)]
+    #[arg(long, default_value = "30s", value_parser = forms::duration)]
     within: Duration,
     /// Print the id of the request, and do not wait for the reply
     #[arg(long, conflicts_with = "within")]
@@ -131,7 +131,7 @@ pub struct Reply {
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     request_id: String,
     /// Maximum time to wait
-    #[arg(long, default_value = "30s", value_parser = forms::duration_or_seconds)]
+    #[arg(long, default_value = "30s", value_parser = forms::duration)]
     within: Duration,
 }
 

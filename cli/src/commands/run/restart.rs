@@ -32,7 +32,7 @@ pub struct RestartOptions {
     #[arg(long, value_name = "JSON", allow_negative_numbers = true)]
     input: Option<String>,
     /// Use another timeout, from the beginning, e.g. 3d; 0 for none
-    #[arg(long, conflicts_with = "from", value_parser = forms::duration_or_seconds)]
+    #[arg(long, conflicts_with = "from", value_parser = forms::duration)]
     timeout: Option<Duration>,
     /// Restarts with the same id take effect once
     #[arg(long, value_name = "ID", value_parser = NonEmptyStringValueParser::new().try_map(parse::id))]

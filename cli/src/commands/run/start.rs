@@ -30,7 +30,7 @@ pub struct Start {
     #[arg(long, value_parser = parse::time)]
     at: Option<SystemTime>,
     /// Timeout of the whole run, e.g. 3d; 0 for none
-    #[arg(long, value_parser = forms::duration_or_seconds)]
+    #[arg(long, value_parser = forms::duration)]
     timeout: Option<Duration>,
     /// Attribute, e.g. customer=ada (repeatable)
     #[arg(long, value_parser = parse::attribute_of_new_run)]
@@ -43,7 +43,7 @@ pub struct Start {
     #[arg(long, value_enum, ignore_case = true)]
     if_ended: Option<IfEnded>,
     /// Wait for the result, for at most this time (30s)
-    #[arg(long, num_args = 0..=1, default_missing_value = "30s", value_parser = forms::duration_or_seconds)]
+    #[arg(long, num_args = 0..=1, default_missing_value = "30s", value_parser = forms::duration)]
     wait: Option<Duration>,
     /// Follow the run until it ends, like `run watch`
     #[arg(long, conflicts_with = "wait")]

@@ -23,7 +23,7 @@ pub struct View {
     #[arg(long)]
     next: bool,
     /// Maximum time to wait for the next value
-    #[arg(long, default_value = "30s", requires = "next", value_parser = forms::duration_or_seconds)]
+    #[arg(long, default_value = "30s", requires = "next", value_parser = forms::duration)]
     within: Duration,
     /// Print the value and then each new one, one in a line, until the run ends
     #[arg(long, conflicts_with_all = ["next", "within"])]

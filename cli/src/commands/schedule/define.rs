@@ -62,7 +62,7 @@ struct Fields {
     #[arg(long, conflicts_with_all = ["every", "from"])]
     cron: Option<String>,
     /// Interval between two times, e.g. 15m
-    #[arg(long, value_parser = forms::duration_or_seconds)]
+    #[arg(long, value_parser = forms::duration)]
     every: Option<Duration>,
     /// First time of --every, e.g. '2027-01-08 09:00'
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
@@ -74,13 +74,13 @@ struct Fields {
     #[arg(long, value_enum, ignore_case = true)]
     overlap: Option<Overlap>,
     /// How late a run may start, e.g. after a failure; a new schedule has 10m
-    #[arg(long, value_parser = forms::duration_or_seconds)]
+    #[arg(long, value_parser = forms::duration)]
     catch_up: Option<Duration>,
     /// Longest random delay of each run, e.g. 5m
-    #[arg(long, hide_short_help = true, value_parser = forms::duration_or_seconds)]
+    #[arg(long, hide_short_help = true, value_parser = forms::duration)]
     jitter: Option<Duration>,
     /// Timeout of each run, e.g. 3d; 0 for none
-    #[arg(long, hide_short_help = true, value_parser = forms::duration_or_seconds)]
+    #[arg(long, hide_short_help = true, value_parser = forms::duration)]
     timeout: Option<Duration>,
     /// Attribute of each run, e.g. customer=ada (repeatable)
     #[arg(long, hide_short_help = true, value_parser = parse::attribute)]

@@ -106,3 +106,16 @@ fn settings_of_a_node_are_checked_and_printed_with_their_source() {
     call(&["--set", "lease.trem=9s", "--set", "disk.soft=400"])
         .exits_with(2, &["did you mean lease.term?", "disk.soft"]);
 }
+
+#[test]
+fn a_variable_of_a_setting_with_one_underscore_is_refused_with_its_right_name() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path().to_str().unwrap();
+    for args in [
+        &["serve", "--node-id", "1", "--check-config"][..],
+        &["serve-folder", folder, "--folder-idle", "1ms"],
+    ] {
+        let output = holdfast(args).env("HOLDFAST_LEASE_TERM", "9s").output();
+        CommandOutput::of(&output.unwrap()).exits_with(2, &["HOLDFAST_LEASE__TERM"]);
+    }
+}

@@ -122,15 +122,9 @@ async fn a_duration_means_the_same_on_every_way_in_or_is_refused_by_name() {
         let overrides = Overrides::default().set("node.id", 1);
         let in_file = Settings::load(&overrides.set("retention.completed", &text));
         let Some(meant) = meant else {
-            if unit.is_empty() {
-                let seconds = Ok(json!(forms::format_duration(Duration::from_secs(number))));
-                assert_eq!([&typed, &sent], [&seconds; 2], "as in earlier releases");
-                set.exits_with(0, &[&format!("write {number}s")]);
-            } else {
-                assert!(typed.unwrap_err().contains("--timeout"), "{text}");
-                assert!(sent.unwrap_err().starts_with("timeout: "), "{text}");
-                set.exits_with(2, &["backup.every: "]);
-            }
+            assert!(typed.unwrap_err().contains("--timeout"), "{text}");
+            assert!(sent.unwrap_err().starts_with("timeout: "), "{text}");
+            set.exits_with(2, &["backup.every: "]);
             let named = in_file.map_or_else(|errors| errors.0, |settings| settings.unclear);
             assert!(named[0].starts_with("retention.completed"), "{text}");
             continue;

@@ -87,19 +87,15 @@ impl<'a> Columns<'a> {
         for (index, place) in columns.places(shape, &types)? {
             let cells = table.records.iter().map(|record| record.cell(index));
             let chosen = types.get(&index).copied();
-            let was_text = match CellType::of(&place.shape) {
-                Some(CellType::Decimal) => true,
-                Some(CellType::Number) => shape.is_open,
-                _ => false,
-            };
-            let mark = if was_text && chosen.is_none() {
-                doubts::mark_as_released(table, index, layout.decimal, notes)
-            } else {
-                layout.decimal
-            };
             columns.fields.push(Field {
                 index,
-                converter: Converter::new(chosen, &place.shape, mark, layout.date_order, cells),
+                converter: Converter::new(
+                    chosen,
+                    &place.shape,
+                    layout.decimal,
+                    layout.date_order,
+                    cells,
+                ),
                 place,
             });
         }

@@ -92,33 +92,6 @@ pub(super) fn may_have_decimal_commas(table: &Table, mark: Option<DecimalMark>) 
     mark == Some(DecimalMark::Comma) || table.delimiter == b';' || cells.any(has_comma)
 }
 
-/// The decimal mark for a column that release 0.3.0 has sent as it is written, so that workers have read decimal points.
-/// Such files keep working, unless a number may have been misread.
-pub(super) fn mark_as_released(
-    table: &Table,
-    index: usize,
-    mark: Option<DecimalMark>,
-    notes: &mut Vec<String>,
-) -> Option<DecimalMark> {
-    let cells = || table.records.iter().map(|record| record.cell(index));
-    if cells().any(|cell| numbers::is_number(cell) && cell.parse::<f64>().is_err()) {
-        return mark;
-    }
-    if let Some(cell) = cells().find(|cell| numbers::is_ambiguous(cell)) {
-        let is_known = mark.or_else(|| numbers::evident_mark(cells())).is_some();
-        if is_known || may_have_decimal_commas(table, mark) {
-            return mark;
-        }
-        notes.push(format!(
-            "{} in the column {} is read with a decimal point; add --decimal point to confirm that, or --decimal comma for {}",
-            quoted(cell),
-            quoted(table.header.cell(index)),
-            cell.replace('.', "")
-        ));
-    }
-    Some(DecimalMark::Point)
-}
-
 /// Describes the first cell such as `1.300` in a column of texts, unless its point is known to be a decimal point. A
 /// program that reads the text as a number would get a thousandth of it.
 pub(super) fn misread_number(

@@ -14,7 +14,6 @@ pub(super) struct Input {
     pub current: Shape,
     /// Other shapes that some new runs get, as during a ramp.
     others: Vec<Shape>,
-    has_starter_key: bool,
 }
 
 impl Input {
@@ -22,30 +21,13 @@ impl Input {
         match client.list_workflows(wire::ListWorkflowsRequest {}).await {
             Ok(reply) => Self::parse(&shape::of_new_runs(&reply.workflows, workflow))
                 .ok_or_else(|| unknown_workflow(workflow, reply.workflows)),
-            Err(ClientError::NotAllowed(_)) => Ok(Self {
-                has_starter_key: true,
-                ..Self::read_as_starter(client, workflow).await?
-            }),
+            Err(ClientError::NotAllowed(_)) => Self::read_as_starter(client, workflow).await,
             Err(error) => Err(error.into()),
         }
     }
 
     pub(super) fn plan(&self, text: &str, layout: &Layout) -> Result<Plan, String> {
-        let mut plan = match Plan::read(text, layout, &self.current) {
-            // With such a key, release 0.3.0 has also sent columns that are no fields. They only get a note.
-            Err(_) if self.has_starter_key && !self.current.properties.is_empty() => {
-                let open = Shape {
-                    is_open: true,
-                    ..self.current.as_declared().clone()
-                };
-                let shape = Shape {
-                    declared: Some(Box::new(open)),
-                    ..self.current.clone()
-                };
-                Plan::read(text, layout, &shape)?
-            }
-            plan => plan?,
-        };
+        let mut plan = Plan::read(text, layout, &self.current)?;
         for other in &self.others {
             plan.refuse_unfit_for(other);
         }
@@ -70,7 +52,6 @@ impl Input {
         Some(Self {
             current: shapes.next()?,
             others: shapes.collect(),
-            has_starter_key: false,
         })
     }
 }

@@ -67,6 +67,19 @@ fn a_decimal_keeps_its_amount_and_all_of_its_digits_or_is_refused() {
 }
 
 #[test]
+fn a_point_before_three_digits_is_never_guessed_to_be_a_decimal_point() {
+    let float_of_pydantic =
+        r#"{"x-declared":{"x-open":true,"properties":{"v":{"type":["number"]}}}}"#;
+    for shape in [&with_field(DECIMAL), float_of_pydantic] {
+        let refused = outcome(shape, "id,v\na,1.300\n", "");
+        let advice = "add --decimal point for 1.300, or --decimal comma for 1300";
+        assert!(refused.ends_with(advice), "{refused}");
+        let refused = outcome(shape, "id,v\na,1.25\n", "--decimal comma");
+        assert!(refused.contains("another decimal mark"), "{refused}");
+    }
+}
+
+#[test]
 fn a_chosen_type_overrides_the_declaration() {
     converts(DECIMAL, "19,90", "--type v=number", "19.90");
     converts(DECIMAL, "Infinity", "--type v=text", r#""Infinity""#);
