@@ -77,7 +77,6 @@ fn a_table_gives_the_same_runs_however_a_spreadsheet_has_saved_it() {
     let mut files = texts.map(String::into_bytes).to_vec();
     files.push(utf16(&format!("\u{feff}{PLAIN}"), u16::to_le_bytes));
     files.push(utf16(&format!("\u{feff}{PLAIN}"), u16::to_be_bytes));
-    files.push(utf16(PLAIN, u16::to_le_bytes));
     for file in files {
         let text = String::from_utf8_lossy(&file);
         let plan = read(&file, "").unwrap_or_else(|why| panic!("{text}: {why}"));
@@ -116,13 +115,48 @@ fn a_refused_object_of_an_array_is_named_by_its_line_or_else_by_its_position() {
 }
 
 #[test]
-fn an_encoding_that_only_a_person_can_recognize_has_to_be_named() {
-    let (file, ..) = encoding_rs::WINDOWS_1252.encode(PLAIN);
-    let refused = read(&file, "").unwrap_err();
-    let expected = "line 2 is not UTF-8; if \"Zoë\" is right, add --encoding windows-1252;";
-    assert!(refused.starts_with(expected), "{refused}");
-    assert_eq!(runs(&read(&file, "--encoding windows-1252").unwrap()), RUNS);
-    assert_eq!(runs(&read(PLAIN, "--encoding windows-1252").unwrap()), RUNS);
+fn another_encoding_has_to_be_named_unless_the_file_has_a_byte_order_mark() {
+    let (windows, ..) = encoding_rs::WINDOWS_1252.encode(PLAIN);
+    let wide = utf16(PLAIN, u16::to_le_bytes);
+    for (file, name) in [(&windows[..], "windows-1252"), (&wide, "utf-16le")] {
+        assert!(read(file, "").unwrap_err().contains("--encoding"), "{name}");
+        let plan = read(file, &format!("--encoding {name}"));
+        assert_eq!(runs(&plan.unwrap()), RUNS);
+    }
+    let marked = read(format!("\u{feff}{PLAIN}"), "--encoding windows-1252");
+    assert_eq!(runs(&marked.unwrap()), RUNS);
+}
+
+#[test]
+fn invalid_bytes_are_named_by_their_place_and_never_replaced() {
+    let cut_off = utf16("\u{feff}id\r\na\r\nb😀", u16::to_be_bytes);
+    for (file, flags, expected) in [
+        (
+            &b"id,name\r\na,Zo\xeb\n"[..],
+            "",
+            "line 2 is not valid UTF-8 after \"Zo\";",
+        ),
+        (
+            b"id,name\na,\xc4rger\n",
+            "",
+            "line 2 is not valid UTF-8 at the start of a value;",
+        ),
+        (
+            b"id\n\na\x81",
+            "--encoding shift_jis",
+            "line 3 is not valid Shift_JIS after \"a\";",
+        ),
+        (
+            &cut_off[..cut_off.len() - 2],
+            "",
+            "line 3 is not valid UTF-16BE after \"b\";",
+        ),
+        (b"i\0d\0", "", "line 1 has a zero byte;"),
+    ] {
+        let refused = read(file, flags).unwrap_err();
+        assert!(refused.starts_with(expected), "{refused}");
+        assert!(refused.contains("--encoding"), "{refused}");
+    }
 }
 
 #[test]
