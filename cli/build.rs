@@ -1,4 +1,4 @@
-//! Links RocksDB with the checksum of `src/crc32c.rs`, and a static program with the lookup of `src/host_names.rs`.
+//! Links RocksDB with the checksum of `src/crc32c.rs`.
 
 use std::env;
 
@@ -12,10 +12,5 @@ fn main() {
     let is_linux = env::var("CARGO_CFG_TARGET_OS").is_ok_and(|system| system == "linux");
     if has_server && is_linux {
         println!("cargo::rustc-link-arg-bins=-Wl,--wrap={EXTEND}");
-    }
-    let has_glibc = is_linux && env::var("CARGO_CFG_TARGET_ENV").is_ok_and(|name| name == "gnu");
-    let features = env::var("CARGO_CFG_TARGET_FEATURE").unwrap_or_default();
-    if has_glibc && features.contains("crt-static") {
-        println!("cargo::rustc-link-arg-bins=-Wl,--wrap=getaddrinfo");
     }
 }

@@ -6,8 +6,6 @@ mod commands;
 mod crc32c;
 #[cfg(feature = "server")]
 mod demo;
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
-mod host_names;
 mod json;
 #[cfg(feature = "server")]
 mod local_cluster;
