@@ -5,8 +5,9 @@
 use std::{fmt::Write, path::Path};
 
 use clap::{Arg, Command, CommandFactory, Parser};
+use holdfast_cli_lib::output::EXIT_CODES;
 
-use crate::{Cli, commands::help, output::EXIT_CODES};
+use crate::{Cli, commands::help};
 
 /// Commands whose subcommands need no examples.
 const WITHOUT_EXAMPLES: [&str; 2] = ["holdfast demo", "holdfast bench"];

@@ -10,7 +10,7 @@ const POLL_EVERY: Duration = Duration::from_millis(10);
 const POLLS_MAX: usize = 1000;
 
 /// Forms a cluster from running nodes.
-pub(crate) async fn form(
+pub async fn form(
     client: &Client,
     name: &str,
     partitions: u32,
@@ -22,7 +22,7 @@ pub(crate) async fn form(
 }
 
 /// Waits up to 10 s for the first partition to have a leader.
-pub(crate) async fn wait_leader(client: &Client) -> Option<wire::PartitionLeader> {
+pub async fn wait_leader(client: &Client) -> Option<wire::PartitionLeader> {
     for _ in 0..POLLS_MAX {
         let leaders = client.topology().await.unwrap_or_default().leaders;
         let mut leaders = leaders.into_iter();

@@ -120,6 +120,7 @@ impl Failure {
     }
 
     /// If it is unknown whether the command took effect, says with which option it can be repeated without a second effect.
+    #[must_use]
     pub fn with_repeat_option(self, second_effect: &str, option: impl Display) -> Self {
         if !matches!(self.exit, Exit::NoCluster | Exit::GaveUp) {
             return self;

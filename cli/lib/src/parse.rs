@@ -4,7 +4,7 @@ mod attributes;
 mod times;
 mod values;
 
-use std::{any::TypeId, path::PathBuf};
+use std::{any::TypeId, env, ffi::OsStr, path::PathBuf};
 
 use clap::{
     Command,
@@ -32,6 +32,18 @@ pub fn with_paths(command: Command) -> Command {
         }
     });
     command.mut_subcommands(with_paths)
+}
+
+/// Lets the options of a command read only those variables whose values are not ignored.
+pub fn without_variables(command: Command, is_ignored: fn(&OsStr) -> bool) -> Command {
+    command.mut_args(|argument| {
+        let value = argument.get_env().and_then(env::var_os);
+        if value.is_some_and(|value| is_ignored(&value)) {
+            argument.env(None::<&'static str>)
+        } else {
+            argument
+        }
+    })
 }
 
 pub fn status(text: &str) -> Result<Status, String> {

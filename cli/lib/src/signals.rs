@@ -35,7 +35,7 @@ async fn exit_on_signal(terminate: Signal, interrupt: Signal) {
 }
 
 /// Completes when the user presses Ctrl-C, which does not end the program any more once this is awaited.
-pub(crate) async fn interrupted() {
+pub async fn interrupted() {
     let Ok(mut interrupt) = signal(SignalKind::interrupt()) else {
         return std::future::pending().await; // Ctrl-C ends the program as usual.
     };
@@ -45,7 +45,7 @@ pub(crate) async fn interrupted() {
 
 /// Handles Ctrl-C and SIGTERM from now on, so that neither ends the program any more. The returned future completes
 /// when one of them arrives.
-pub(crate) fn end_requested() -> io::Result<impl Future<Output = ()>> {
+pub fn end_requested() -> io::Result<impl Future<Output = ()>> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     IS_INTERRUPT_AWAITED.store(true, Ordering::Relaxed);

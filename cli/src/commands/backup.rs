@@ -3,10 +3,11 @@
 use std::{path::PathBuf, pin::pin, sync::atomic::Ordering, time::Duration};
 
 use holdfast::{Client, wire};
-use holdfast_node::backup::{self, BackupError, BackupLocation, Manifest, Repository, S3Settings};
-use serde_json::{Value, json};
-
-use crate::{
+use holdfast_cli_lib::{
+    commands::{
+        backup::{create, part},
+        client,
+    },
     output::{self, Failure, Format},
     parse,
     progress::Progress,
@@ -14,6 +15,8 @@ use crate::{
     time,
     words::size,
 };
+use holdfast_node::backup::{self, BackupError, BackupLocation, Manifest, Repository, S3Settings};
+use serde_json::{Value, json};
 
 const POLL_EVERY: Duration = Duration::from_millis(500);
 /// After a failure, `verify --every` tries again this soon, because there may be no backup yet.
@@ -73,7 +76,7 @@ impl Source {
     async fn open(self, globals: &Globals) -> Result<Repository, Failure> {
         let place = match self.from {
             Some(place) => place,
-            None => place_of_cluster(&super::client(globals).await?).await?,
+            None => place_of_cluster(&client(globals).await?).await?,
         };
         open(&place)
     }
@@ -116,7 +119,7 @@ impl Backup {
     pub async fn call(self, globals: &Globals) -> Result<(), Failure> {
         match self {
             Self::Create { to, node } => {
-                let client = super::client(globals).await?;
+                let client = client(globals).await?;
                 let to = to.map_or_default(|to| to.to_string());
                 let made = create(&client, to, node).await?;
                 print_made(&made, globals.output);
@@ -159,32 +162,6 @@ impl Backup {
             },
         }
         Ok(())
-    }
-}
-
-/// Makes a backup, and waits for its end.
-pub(crate) async fn create(
-    client: &Client,
-    to: String,
-    node: u64,
-) -> Result<wire::CreateBackupReply, Failure> {
-    let progress = Progress::spinner("making a backup");
-    let mut request = wire::CreateBackupRequest {
-        to,
-        request_id: Client::request_id(),
-        node,
-    };
-    loop {
-        let reply = client.create_backup(request.clone()).await?;
-        if reply.done {
-            return Ok(reply);
-        }
-        request.node = reply.node;
-        progress.set_message(format!(
-            "node {} makes a backup: {}",
-            reply.node,
-            part(reply.done_bytes, reply.total_bytes)
-        ));
     }
 }
 
@@ -278,13 +255,6 @@ pub(crate) async fn with_progress<T>(
                 line.set_message(format!("{what}: {}", part(done, total)));
             }
         }
-    }
-}
-
-fn part(done: u64, total: u64) -> String {
-    match total {
-        0 => "preparing".to_owned(),
-        total => format!("{} of {}", size(done), size(total)),
     }
 }
 

@@ -7,6 +7,11 @@ use std::{
     time::Duration,
 };
 
+use holdfast_cli_lib::{
+    commands::write_atomically,
+    output::{self, Exit, Failure},
+    signals,
+};
 use holdfast_local::http;
 use holdfast_node::{
     diagnostics::logs,
@@ -17,12 +22,6 @@ use holdfast_node::{
     },
 };
 use holdfast_proto::folder::{NODE_MARK, REGULAR_MARK};
-
-use super::write_atomically;
-use crate::{
-    output::{self, Exit, Failure},
-    signals,
-};
 
 const READY_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_EVERY: Duration = Duration::from_millis(5);

@@ -11,13 +11,12 @@ use std::{
 };
 
 use holdfast::ClientError;
-use holdfast_proto::resources::cluster_warnings::{self, ClusterWarning, WarningKind};
-
-use super::cluster::status;
-use crate::{
+use holdfast_cli_lib::{
+    commands::{client_without_notice, cluster::status},
     output::{self, Exit, Failure},
     settings::Globals,
 };
+use holdfast_proto::resources::cluster_warnings::{self, ClusterWarning, WarningKind};
 
 /// A node that does not respond for this long is not healthy.
 const HEALTHY_WITHIN: Duration = Duration::from_secs(4);
@@ -114,7 +113,7 @@ impl Doctor {
 
 /// Asks the nodes for the members of the cluster. A busy node may miss the first attempt, and is healthy all the same.
 async fn check_health(globals: &Globals) -> Result<(), Failure> {
-    let client = super::client_without_notice(globals).await?;
+    let client = client_without_notice(globals).await?;
     let until = Instant::now() + HEALTHY_WITHIN;
     loop {
         let asked_at = Instant::now();
@@ -233,7 +232,7 @@ async fn warnings_of_cluster(globals: &Globals, port: u16) -> Option<Vec<Cluster
     if globals.endpoints.is_empty() {
         globals.endpoints.push(format!("127.0.0.1:{port}"));
     }
-    let client = super::client_without_notice(&globals).await.ok()?;
+    let client = client_without_notice(&globals).await.ok()?;
     let reading = tokio::time::timeout(STATUS_WITHIN, status::read(&client));
     Some(cluster_warnings::of(&reading.await.ok()?.ok()?))
 }

@@ -1,19 +1,19 @@
 //! `holdfast help`: help for a command, or for the options that all commands share.
 
-use std::{error::Error, fmt::Write, num::ParseIntError};
+use std::{error::Error, num::ParseIntError};
 
 use clap::{
-    Args, Command, CommandFactory, Subcommand,
-    builder::Styles,
+    Args, Command, CommandFactory,
     error::{ContextKind, ContextValue, ErrorKind},
+};
+use holdfast_cli_lib::{
+    output::{self, EXIT_CODES, Failure},
+    overview::overview_of,
+    settings::Flags,
 };
 use holdfast_proto::forms;
 
-use crate::{
-    Cli,
-    output::{self, EXIT_CODES, Failure},
-    settings::Flags,
-};
+use crate::Cli;
 
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\n  holdfast help globals\n  holdfast help run start")]
@@ -183,35 +183,6 @@ const RARE: [&str; 13] = [
 /// The template for the help text of the program, with a list of its commands.
 pub fn overview() -> String {
     overview_of::<crate::Command>(&RARE)
-}
-
-/// The template for a command with so many subcommands that its options do not fit on a screen. It only names the `rare` ones.
-pub fn overview_of<S: Subcommand>(rare: &[&str]) -> String {
-    let styles = Styles::default();
-    let style = styles.get_literal();
-    let commands = S::augment_subcommands(Command::new("holdfast"));
-    let visible = commands
-        .get_subcommands()
-        .filter(|command| !command.is_hide_set());
-    let (named, described): (Vec<_>, Vec<_>) =
-        visible.partition(|command| rare.contains(&command.get_name()));
-    let width = described.iter().map(|command| command.get_name().len());
-    let width = width.max().unwrap_or_default();
-    let mut text = "{about}\n{usage-heading} {usage}\n".to_owned();
-    for command in described {
-        let (name, about) = (command.get_name(), command.get_about());
-        let about = about.map_or_default(ToString::to_string);
-        write!(text, "\n  {style}{name:<width$}{style:#} {about}")
-            .expect("a String takes all text");
-    }
-    let names = named
-        .iter()
-        .map(|command| format!("{style}{}{style:#}", command.get_name()));
-    let names: Vec<String> = names.collect();
-    if !names.is_empty() {
-        text = text + "\n\nLess common: " + &names.join(", ");
-    }
-    text + "{after-help}"
 }
 
 /// Options of every command, and exit codes.

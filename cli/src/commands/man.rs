@@ -3,8 +3,9 @@
 use std::path::PathBuf;
 
 use clap::CommandFactory;
+use holdfast_cli_lib::output::Failure;
 
-use crate::{Cli, output::Failure};
+use crate::Cli;
 
 #[derive(clap::Args)]
 #[command(

@@ -8,16 +8,16 @@ use std::{
     path::PathBuf,
 };
 
+use holdfast_cli_lib::{
+    output::{self, Exit, Failure, Format, shell_word},
+    time, words,
+};
 use holdfast_node::storage::recovery::{
     self, IfAtRisk, LastEntry, Partition, Recovered, RecoveryError, Survivor,
 };
 use serde_json::{Value, json};
 
 use self::lost::Loss;
-use crate::{
-    output::{self, Exit, Failure, Format, shell_word},
-    time, words,
-};
 
 /// More steps than this are only counted. `-o json` lists all of them.
 const STEPS_LISTED: usize = 20;

@@ -2,6 +2,12 @@
 
 use std::{path::PathBuf, time::SystemTime};
 
+use holdfast_cli_lib::{
+    output::{self, Failure, Format, shell_word},
+    parse,
+    settings::Globals,
+    time, words,
+};
 use holdfast_node::{
     backup::{self, BackupLocation, RestoreReport},
     storage::recovery::IfAtRisk,
@@ -11,12 +17,6 @@ use serde_json::json;
 use super::{
     backup::{open, place, with_progress},
     recover::at_risk,
-};
-use crate::{
-    output::{self, Failure, Format, shell_word},
-    parse,
-    settings::Globals,
-    time, words,
 };
 
 #[derive(clap::Args)]

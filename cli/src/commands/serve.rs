@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use holdfast_cli_lib::output::{self, Failure};
 use holdfast_node::{
     diagnostics::logs,
     serve,
@@ -10,8 +11,6 @@ use holdfast_node::{
         kept::{self, Changes},
     },
 };
-
-use crate::output::{self, Failure};
 
 #[derive(clap::Args)]
 #[command(
@@ -101,13 +100,11 @@ impl Serve {
             return Ok(());
         }
         let overrides = self.overrides()?;
-        verify_variables(&overrides)?;
         let given = Settings::load(&overrides).map_err(Failure::usage)?;
         let settings = given
             .with_kept(kept::FILE, Changes::Longer)
             .map_err(Failure::usage)?;
-        let mut warnings = Vec::new();
-        warnings.extend(given.overruled_by(&settings.given()));
+        let mut warnings = given.overruled_by(&settings.given());
         warnings.extend(settings.warnings());
         if self.dump_config {
             output::print(settings.dump());
@@ -133,13 +130,5 @@ impl Serve {
         #[cfg(feature = "chaos")]
         holdfast_node::chaos::arm_failpoints().map_err(Failure::usage)?;
         serve::run(settings).map_err(Failure::error)
-    }
-}
-
-/// Refuses a variable that lacks an underscore, such as `HOLDFAST_TLS_MODE`, because the node would start without its setting.
-pub(super) fn verify_variables(overrides: &Overrides) -> Result<(), Failure> {
-    match overrides.ignored_variables().as_slice() {
-        [] => Ok(()),
-        problems => Err(Failure::usage(problems.join("\n"))),
     }
 }

@@ -10,6 +10,10 @@ use std::{
     time::Duration,
 };
 
+use holdfast_cli_lib::{
+    output::{self, Failure},
+    signals,
+};
 use holdfast_node::{
     diagnostics::logs,
     serve::{self, Node, ServeError},
@@ -24,11 +28,7 @@ use holdfast_proto::{
 };
 use rustix::process::{Signal, getpid, kill_process, setsid};
 
-use super::{dev, serve::verify_variables};
-use crate::{
-    output::{self, Failure},
-    signals,
-};
+use super::dev;
 
 const ANY_PORT: &str = "127.0.0.1:0";
 /// With less, a node would fill the disk soon after its start, end, and be started again without a word.
@@ -51,7 +51,6 @@ pub struct ServeFolder {
 
 impl ServeFolder {
     pub fn call(self) -> Result<(), Failure> {
-        verify_variables(&Overrides::from_environment())?;
         if self.only_keeps {
             return self.keep_for_running_node();
         }

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use holdfast::Status;
+use holdfast_cli_lib::words;
 use holdfast_local::shop::{Audit as Effects, OrderEffects};
 
 use super::order;
-use crate::words;
 
 /// The orders as the cluster reports them, which the audit compares with the ledger of the shop.
 #[derive(Debug, Default)]

@@ -10,13 +10,12 @@ mod show;
 use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
 use holdfast::Client;
-use holdfast_local::shop::{Behaviour, Shop, ShopOptions, Throttle};
-
-use crate::{
-    block_on, block_on_until_stopped,
+use holdfast_cli_lib::{
     output::{self, Failure},
+    runtime::{block_on, block_on_until_stopped},
     settings::{Globals, Source},
 };
+use holdfast_local::shop::{Behaviour, Shop, ShopOptions, Throttle};
 
 #[derive(clap::Args)]
 #[command(

@@ -6,16 +6,16 @@ use std::{
 };
 
 use holdfast::{Client, RunSummary, Status};
+use holdfast_cli_lib::{
+    local_cluster::sum_metric,
+    output::{self, Exit, Failure},
+};
 use holdfast_local::http;
 use holdfast_local::shop::{Audit as Effects, read_ledger};
 
 use super::{
     audit::{Audit, Runs, audit},
     order,
-};
-use crate::{
-    local_cluster::sum_metric,
-    output::{self, Exit, Failure},
 };
 
 const POLL_EVERY: Duration = Duration::from_millis(100);

@@ -7,6 +7,11 @@ use std::{
 };
 
 use holdfast::{Client, ClientError, wire};
+use holdfast_cli_lib::{
+    local_cluster,
+    output::{self, Exit, Failure},
+    signals, words,
+};
 use holdfast_local::cluster::{Cluster, ClusterSpec, Process, ProcessSpec, free_port};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use tokio::net::TcpSocket;
@@ -17,11 +22,6 @@ use super::{
     observe::{self, metric},
     order,
     show::{self, Show},
-};
-use crate::{
-    local_cluster,
-    output::{self, Exit, Failure},
-    signals, words,
 };
 
 /// The demo fails after this time, and explains the orders that have not ended.

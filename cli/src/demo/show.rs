@@ -12,6 +12,7 @@ use std::{
 
 use futures::future::try_join_all;
 use holdfast::{Client, wire};
+use holdfast_cli_lib::{local_cluster, output::Failure};
 use holdfast_local::{
     cluster::{Cluster, Process},
     shop::{Audit as Effects, read_ledger},
@@ -27,7 +28,6 @@ use super::{
     observe, order,
     scoreboard::{Progress, Scoreboard},
 };
-use crate::{local_cluster, output::Failure};
 
 const ORDERS: usize = 50;
 const OPEN_ORDERS_MAX: usize = 200;

@@ -499,7 +499,13 @@ mod tests {
     use futures::stream;
 
     use super::*;
-    use crate::Cli;
+    use crate::ClientCommand;
+
+    #[derive(Parser)]
+    struct Cli {
+        #[command(subcommand)]
+        command: ClientCommand,
+    }
 
     #[test]
     fn a_batch_fails_if_runs_refuse_the_change() {

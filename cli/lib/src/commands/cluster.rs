@@ -2,7 +2,7 @@
 
 mod from_restore;
 mod settings;
-pub(super) mod status;
+pub mod status;
 mod survey;
 mod transfer;
 

@@ -11,7 +11,9 @@ use serde_json::json;
 
 use crate::{
     output::{self, Failure, Format},
-    parse, words,
+    parse,
+    runtime::block_on,
+    words,
 };
 use rules::{Group, Rule};
 use testbed::Testbed;
@@ -39,7 +41,11 @@ struct JudgedRule {
 }
 
 impl Conformance {
-    pub async fn call(self, format: Format) -> Result<(), Failure> {
+    pub fn call(self, format: Format) -> Result<(), Failure> {
+        block_on(self.judge_all(format))
+    }
+
+    async fn judge_all(self, format: Format) -> Result<(), Failure> {
         let folder = tempfile::Builder::new()
             .prefix("holdfast-conformance-")
             .tempdir()?;

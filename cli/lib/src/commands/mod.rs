@@ -1,51 +1,37 @@
 //! The commands, one file each.
 
-pub mod actor;
-pub mod audit;
-#[cfg(feature = "server")]
+pub(crate) mod actor;
+pub(crate) mod audit;
 pub mod backup;
-pub mod batch;
+pub(crate) mod batch;
 #[cfg(feature = "server")]
 pub mod bench;
 pub mod cert;
 pub mod cluster;
-pub mod completions;
+pub(crate) mod completions;
 pub mod config;
 #[cfg(feature = "server")]
 pub mod conformance;
-pub mod dead_letter;
-pub mod debug;
-pub mod deploy;
-#[cfg(feature = "server")]
-pub mod dev;
-pub mod diverging;
-pub mod doctor;
-pub mod help;
-pub mod key;
+pub(crate) mod dead_letter;
+pub(crate) mod debug;
+pub(crate) mod deploy;
+pub(crate) mod diverging;
+pub(crate) mod key;
 mod leftovers;
-pub mod limit;
-pub mod listing;
-pub mod man;
+pub(crate) mod limit;
+pub(crate) mod listing;
 pub mod new;
-pub mod people;
-pub mod queue;
-#[cfg(feature = "server")]
-pub mod recover;
-pub mod replay;
-#[cfg(feature = "server")]
-pub mod restore;
-pub mod run;
-pub mod run_id;
-pub mod run_order;
-pub mod schedule;
-#[cfg(feature = "server")]
-pub mod serve;
-#[cfg(feature = "server")]
-pub mod serve_folder;
-pub mod step;
-pub mod wait;
-pub mod worker;
-pub mod workflow;
+pub(crate) mod people;
+pub(crate) mod queue;
+pub(crate) mod replay;
+pub(crate) mod run;
+pub(crate) mod run_id;
+pub(crate) mod run_order;
+pub(crate) mod schedule;
+pub(crate) mod step;
+pub(crate) mod wait;
+pub(crate) mod worker;
+pub(crate) mod workflow;
 
 use std::{
     fs::OpenOptions,
@@ -65,14 +51,14 @@ use crate::{
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 
 /// Connects to the cluster of the settings, by default to the node on this machine. Soon prints if no node answers.
-pub(crate) async fn client(globals: &Globals) -> Result<Client, Failure> {
+pub async fn client(globals: &Globals) -> Result<Client, Failure> {
     let client = client_without_notice(globals).await?;
     tokio::spawn(report_silence(client.clone(), globals.endpoints.clone()));
     Ok(client)
 }
 
 /// A client for commands that end before the time which the notice names.
-pub(crate) async fn client_without_notice(globals: &Globals) -> Result<Client, Failure> {
+pub async fn client_without_notice(globals: &Globals) -> Result<Client, Failure> {
     let mut builder = match globals.endpoints.as_slice() {
         [] => Client::builder().endpoints(&[Client::LOCAL]),
         endpoints => Client::builder().endpoints(endpoints),
@@ -113,7 +99,7 @@ async fn report_silence(client: Client, endpoints: Vec<String>) {
 }
 
 /// Replaces a file in one step, so that readers never see a part of it.
-fn write_atomically(file: &Path, text: &str) -> io::Result<()> {
+pub fn write_atomically(file: &Path, text: &str) -> io::Result<()> {
     let mut temporary = file.as_os_str().to_owned();
     temporary.push(".new");
     std::fs::write(&temporary, text)?;

@@ -13,7 +13,7 @@ use crate::output::{self, Exit, Failure};
 
 const NAME_BYTES_MAX: usize = 64;
 /// Where `make wheel` and `make npm` write in the source that this binary was built from.
-const PACKAGES_OF_SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../target/package");
+const PACKAGES_OF_SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../target/package");
 
 #[derive(clap::Args)]
 #[command(

@@ -6,10 +6,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use holdfast_cli_lib::output::{self, Exit, Failure, Format};
 use holdfast_node::storage::folder_check::{self, FolderReport, GroupReport, Stage};
 use serde::Serialize;
-
-use crate::output::{self, Exit, Failure, Format};
 
 /// Check the data folder of a stopped node
 #[derive(clap::Args)]

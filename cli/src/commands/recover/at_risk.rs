@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_cli_lib::{output, words};
 use holdfast_node::storage::recovery::{IfAtRisk, Risk, RunAtRisk};
 use serde_json::{Value, json};
-
-use crate::{output, words};
 
 /// More runs of a version than this are only counted. `-o json` lists all of them.
 const RUNS_LISTED: usize = 20;

@@ -4,13 +4,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_node::storage::recovery::Survivor;
-
-use super::{has_majority, listed};
-use crate::{
+use holdfast_cli_lib::{
     output::{self, Exit, Failure},
     terminal,
 };
+use holdfast_node::storage::recovery::Survivor;
+
+use super::{has_majority, listed};
 
 #[derive(clap::Args)]
 pub(super) struct Loss {

@@ -98,10 +98,8 @@ fn settings_of_a_node_are_checked_and_printed_with_their_source() {
     let serve = ["serve", "--node-id", "1"];
     let call = |args: &[&str]| call_args(&[&serve[..], args].concat());
     call(&["--check-config"]).exits_with(0, &["Settings are valid"]);
-    call(&["--check-config", "--set", "advertise.api=0.0.0.0:7300"]).exits_with(
-        0,
-        &["no other machine can connect to it", "Settings are valid"],
-    );
+    call(&["--check-config", "--set", "advertise.api=0.0.0.0:7300"])
+        .exits_with(2, &["no other machine can connect to it"]);
     call(&["--dump-config"]).exits_with(0, &["id = 1  # flag", "term = \"5s\"  # default"]);
     call(&["--set", "lease.trem=9s", "--set", "disk.soft=400"])
         .exits_with(2, &["did you mean lease.term?", "disk.soft"]);

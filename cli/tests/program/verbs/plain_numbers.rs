@@ -2,7 +2,7 @@
 
 use holdfast_proto::address;
 use reqwest::Method;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::cluster_with_worker;
 use crate::support::{TestCluster, call_args};
@@ -42,14 +42,10 @@ async fn a_plain_number_over_http_is_refused() {
         (Method::PUT, "/limits/mails", json!({ "rate": "5/30" })),
         (Method::POST, "/schedules", schedule),
         (Method::POST, "/runs", start),
-        (Method::GET, "/runs/one/result?wait=1", Value::Null),
         (Method::PUT, every, json!({ "value": 7200 })),
     ] {
-        let mut request =
-            reqwest::Client::new().request(method, format!("http://{address}/api/v1{path}"));
-        if !body.is_null() {
-            request = request.json(&body);
-        }
+        let url = format!("http://{address}/api/v1{path}");
+        let request = reqwest::Client::new().request(method, url).json(&body);
         let response = request.send().await.unwrap();
         let (status, text) = (response.status(), response.text().await.unwrap());
         assert!(

@@ -141,7 +141,7 @@ async fn a_duration_means_the_same_on_every_way_in_or_is_refused_by_name() {
     test.call("limit set mails --rate 1000/M")
         .exits_with(2, &["--rate", "minutes or months"]);
     test.call("serve --node-id 1 --set retention.completed=3M --check-config")
-        .exits_with(2, &["retention.completed: \"3M\" could mean"]);
+        .exits_with(2, &["retention.completed", "\"3M\" could mean"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

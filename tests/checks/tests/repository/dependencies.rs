@@ -35,7 +35,11 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str, Option<&str>)] = &[
     ("holdfast", "holdfast-proto", None),
     ("holdfast", "holdfast-scheduler", Some("testing")),
     ("holdfast", "holdfast-codec", Some("testing")),
+    ("holdfast-cli-lib", "holdfast", None),
+    ("holdfast-cli-lib", "holdfast-proto", None),
+    ("holdfast-cli-lib", "holdfast-local", Some("server")),
     ("holdfast-cli", "holdfast", None),
+    ("holdfast-cli", "holdfast-cli-lib", None),
     ("holdfast-cli", "holdfast-proto", None),
     ("holdfast-cli", "holdfast-node", Some("server")),
     ("holdfast-cli", "holdfast-local", Some("server")),
@@ -231,6 +235,12 @@ fn the_harness_may_use_neither_the_inside_of_the_cluster_nor_the_simulations() {
         let dependencies = [dependency(from, &to), dev_dependency(from, &to)];
         assert_eq!(forbidden_dependencies(&dependencies).len(), 2, "{to}");
     }
+}
+
+#[test]
+fn the_library_of_the_command_line_may_not_wait_for_the_server_to_compile() {
+    let node = optional_dependency("server", "holdfast-cli-lib", "holdfast-node");
+    assert_eq!(forbidden_dependencies(&[node]).len(), 1);
 }
 
 #[test]

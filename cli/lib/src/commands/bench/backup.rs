@@ -7,7 +7,6 @@ use holdfast::{Client, wire};
 use holdfast_local::cluster::Process;
 use serde_json::json;
 
-use super::Bench;
 use super::cost::with_cost;
 use super::fill::{Runs, fill, restore};
 use super::load::{self, Pace};
@@ -15,6 +14,7 @@ use super::local::Local;
 use super::results::{self, Measurement};
 use super::scale;
 use super::workload::{Serving, Workload, with_worker};
+use super::{Bench, Storage};
 use crate::commands::backup::create;
 use crate::output::{self, Failure, Format};
 use crate::words;
@@ -29,19 +29,24 @@ struct MeasuredBackup {
 }
 
 /// Measures on its own cluster, of three nodes unless `bench` names another number, with this many finished runs.
-pub(crate) async fn measure(bench: &Bench, finished: u64, output: Format) -> Result<(), Failure> {
+pub(crate) async fn measure(
+    bench: &Bench,
+    storage: Storage,
+    finished: u64,
+    output: Format,
+) -> Result<(), Failure> {
     let empty = Local::start(bench.local.unwrap_or(3), bench.partitions).await?;
     let runs = Runs {
         finished,
         waiting: 0,
         bytes: 0,
     };
-    let local = fill(empty, runs, output).await?;
+    let local = fill(empty, storage, runs, output).await?;
     scale::wait_compacted(&local, scale::COMPACTION_TIMEOUT, bench.duration()).await?;
     let cluster = local.globals(output);
     let client = Client::connect(&cluster.endpoints).await?;
     let measuring = with_worker(&client, &cluster, Serving::Workflows, async |worker| {
-        measure_backups(bench, &local, &client, worker, finished).await
+        measure_backups(bench, storage, &local, &client, worker, finished).await
     });
     measuring.await
 }
@@ -49,6 +54,7 @@ pub(crate) async fn measure(bench: &Bench, finished: u64, output: Format) -> Res
 /// Measures the same load without and with a backup, and the time to restore it.
 async fn measure_backups(
     bench: &Bench,
+    storage: Storage,
     local: &Local,
     client: &Client,
     worker: &Process,
@@ -65,7 +71,7 @@ async fn measure_backups(
     let load = with_cost(Some(local), Some(worker), load);
     let (during, first) = tokio::try_join!(load, make(client, &to))?;
     let second = make(client, &to).await?;
-    let restored = restore(&to, &folder.join("restored")).await?;
+    let restored = restore(storage, &to, &folder.join("restored")).await?;
 
     let named = |name: &str, measurement: Measurement| Measurement {
         name: name.to_owned(),

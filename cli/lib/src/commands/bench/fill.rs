@@ -11,12 +11,12 @@ use std::{
 };
 
 use holdfast::Client;
-use holdfast_node::backup::{self, BackupLocation, Copies, S3Settings};
 
 use super::local::{self, Local};
 use super::workload::{
     Serving, finish_run, finished_run, sleeper, start_sleeper, wait_until_asleep, with_worker,
 };
+use super::{Copies, Storage};
 use crate::commands::backup::create;
 use crate::output::{Failure, Format};
 use crate::progress::Progress;
@@ -31,7 +31,12 @@ pub struct Runs {
 }
 
 /// Starts another cluster in place of this one, with its data and these runs.
-pub(crate) async fn fill(local: Local, runs: Runs, output: Format) -> Result<Local, Failure> {
+pub(crate) async fn fill(
+    local: Local,
+    storage: Storage,
+    runs: Runs,
+    output: Format,
+) -> Result<Local, Failure> {
     let folder = local::new_folder()?;
     let backups = folder.path().join("backups");
     let cluster = local.globals(output);
@@ -45,13 +50,12 @@ pub(crate) async fn fill(local: Local, runs: Runs, output: Format) -> Result<Loc
 
     let spec = local::spec(folder.path(), nodes)?;
     let data = spec.data(1);
-    restore(&backups, &data).await?;
+    restore(storage, &backups, &data).await?;
     fs::remove_dir_all(&backups)?;
     let filled = data.clone();
-    let adding = move || backup::add_copies(&filled, &copies(runs));
+    let adding = move || (storage.add_copies)(&filled, copies(runs));
     let added = tokio::task::spawn_blocking(adding).await;
-    let added = added.map_err(Failure::error)?;
-    added.map_err(Failure::error)?;
+    added.map_err(Failure::error)??;
     for node in 2..=nodes {
         copy_data(&data, &spec.data(node))?;
     }
@@ -72,14 +76,14 @@ async fn prepare(client: &Client, runs: Runs, backups: &Path) -> Result<(), Fail
 }
 
 /// Returns how long it took to restore the newest backup.
-pub(crate) async fn restore(from: &Path, data: &Path) -> Result<Duration, Failure> {
+pub(crate) async fn restore(
+    storage: Storage,
+    from: &Path,
+    data: &Path,
+) -> Result<Duration, Failure> {
     let line = Progress::spinner("restoring");
     let started = Instant::now();
-    let place = BackupLocation::Folder(from.to_owned());
-    let repository = place.open(&S3Settings::default()).map_err(Failure::error)?;
-    let (wanted, progress) = (backup::Wanted::default(), backup::Progress::default());
-    let restored = backup::restore(&repository, &wanted, data, &progress).await;
-    restored.map_err(Failure::error)?;
+    (storage.restore)(from, data).await?;
     drop(line);
     Ok(started.elapsed())
 }

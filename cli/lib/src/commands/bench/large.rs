@@ -6,7 +6,6 @@ use holdfast::{Client, wire};
 use holdfast_local::cluster::Process;
 use serde_json::json;
 
-use super::Bench;
 use super::failover::Load;
 use super::fill::{Runs, fill};
 use super::load::{self, Pace};
@@ -14,6 +13,7 @@ use super::local::{self, Local, STOP_TIMEOUT};
 use super::results::{self, Measurement, micros_since, to_ms};
 use super::scale;
 use super::workload::{Serving, Workload, with_worker};
+use super::{Bench, Storage};
 use crate::commands::cluster::with_progress;
 use crate::local_cluster::sum_metric;
 use crate::output::{self, Failure, Format};
@@ -43,7 +43,12 @@ pub struct Large {
 
 impl Large {
     /// Measures on its own cluster, of three nodes unless `bench` names another number.
-    pub async fn measure(&self, bench: &Bench, output: Format) -> Result<(), Failure> {
+    pub async fn measure(
+        &self,
+        bench: &Bench,
+        storage: Storage,
+        output: Format,
+    ) -> Result<(), Failure> {
         let nodes = bench.local.unwrap_or(3);
         if nodes < 2 {
             let why =
@@ -63,7 +68,7 @@ impl Large {
             waiting: self.waiting,
             bytes: self.bytes,
         };
-        let mut local = fill(empty, runs, output).await?;
+        let mut local = fill(empty, storage, runs, output).await?;
         let filled = started.elapsed();
         let cluster = local.globals(output);
         let client = Client::connect(&cluster.endpoints).await?;

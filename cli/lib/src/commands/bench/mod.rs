@@ -17,6 +17,7 @@ mod requests;
 mod results;
 mod scale;
 mod sleepers;
+mod storage;
 mod streams;
 mod table;
 mod workload;
@@ -29,7 +30,9 @@ use holdfast_local::cluster::Process;
 
 use crate::{
     output::{self, Failure},
+    overview::overview_of,
     progress::Progress,
+    runtime::block_on,
     settings::Globals,
 };
 use cost::with_cost;
@@ -39,12 +42,13 @@ use local::Local;
 use requests::Counters;
 use results::Measurement;
 use sleepers::Sleepers;
+pub use storage::{Copies, NewRun, Storage};
 use streams::Streams;
 use workload::{Serving, Workload};
 
 #[derive(clap::Args)]
 #[command(
-    help_template = super::help::overview_of::<Benchmark>(&["soak", "idle", "scale", "large", "backup"]),
+    help_template = overview_of::<Benchmark>(&["soak", "idle", "scale", "large", "backup"]),
     after_long_help = "Examples:\n  holdfast bench raft --conc 256 --local 3\n  holdfast bench steps --steps 10 --conc 64 --local 3 --repeats 3\n  holdfast bench latency --rate 500 --local 3\n  holdfast bench requests --entities 1000 --conc 256 --local 3\n  holdfast bench streams --local 3\n\nWith --local, the processor time, the disk writes and the stages of a commit are printed as well."
 )]
 pub struct Bench {
@@ -351,16 +355,16 @@ impl Benchmark {
 }
 
 impl Bench {
-    pub fn call(self, globals: &Globals) -> Result<(), Failure> {
+    pub fn call(self, globals: &Globals, storage: Storage) -> Result<(), Failure> {
         if cfg!(debug_assertions) && !matches!(self.benchmark, Benchmark::Worker { .. }) {
             output::eprint(
                 "This build is not optimized. Measure with the program that scripts/dist builds.",
             );
         }
-        crate::block_on(self.measure(globals))
+        block_on(self.measure(globals, storage))
     }
 
-    async fn measure(self, globals: &Globals) -> Result<(), Failure> {
+    async fn measure(self, globals: &Globals, storage: Storage) -> Result<(), Failure> {
         if let Benchmark::Worker { handlers } = self.benchmark {
             let client = super::client(globals).await?;
             let worker = if handlers {
@@ -387,13 +391,13 @@ impl Bench {
             return table.print().await;
         }
         if let Benchmark::Large(large) = &self.benchmark {
-            return large.measure(&self, globals.output).await;
+            return large.measure(&self, storage, globals.output).await;
         }
         if let Benchmark::Overload(overload) = &self.benchmark {
             return Box::pin(overload.measure(&self, globals.output)).await;
         }
         if let Benchmark::Backup { runs } = &self.benchmark {
-            return backup::measure(&self, *runs, globals.output).await;
+            return backup::measure(&self, storage, *runs, globals.output).await;
         }
         let local = match self.local {
             Some(nodes) => Some(Local::start(nodes, self.partitions).await?),

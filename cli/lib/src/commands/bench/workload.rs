@@ -12,11 +12,10 @@ use holdfast::{
     wire::{self, outcome::Kind as OutcomeKind},
 };
 use holdfast_local::cluster::{Process, ProcessSpec};
-use holdfast_node::backup::NewRun;
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use serde_json::json;
 
-use super::{local::STOP_TIMEOUT, requests, streams};
+use super::{NewRun, local::STOP_TIMEOUT, requests, streams};
 use crate::output::Failure;
 use crate::settings::Globals;
 use crate::time::to_ms;

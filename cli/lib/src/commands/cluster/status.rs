@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// Reads the status of the cluster.
-pub(crate) async fn read(client: &Client) -> Result<wire::ClusterStatusReply, ClientError> {
+pub async fn read(client: &Client) -> Result<wire::ClusterStatusReply, ClientError> {
     let request = wire::ClusterStatusRequest::default();
     client.cluster_status(request).await
 }

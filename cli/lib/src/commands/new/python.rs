@@ -13,9 +13,9 @@ use super::{
 };
 use crate::output::Failure;
 
-const PROGRAM: &str = include_str!("../../../templates/python/greeter.py");
-const TESTS: &str = include_str!("../../../templates/python/test_greeter.py");
-const MANIFEST: &str = include_str!("../../../templates/python/pyproject.toml.txt");
+const PROGRAM: &str = include_str!("../../../../templates/python/greeter.py");
+const TESTS: &str = include_str!("../../../../templates/python/test_greeter.py");
+const MANIFEST: &str = include_str!("../../../../templates/python/pyproject.toml.txt");
 const IGNORED: &str = ".venv/\n__pycache__/\n";
 const TAKEN_MODULES: &str = include_str!("taken-modules.txt");
 const WHEELS: &str = "wheels";

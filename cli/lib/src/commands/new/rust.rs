@@ -8,15 +8,15 @@ use std::path::PathBuf;
 use super::{Project, is_plain_name, sdk::Sdk};
 use crate::output::Failure;
 
-const MAIN: &str = include_str!("../../../templates/rust/main.rs");
-const TESTS: &str = include_str!("../../../templates/rust/tests.rs");
+const MAIN: &str = include_str!("../../../../templates/rust/main.rs");
+const TESTS: &str = include_str!("../../../../templates/rust/tests.rs");
 /// The workflow and the queue of the template are those of a project with this name.
 const TEMPLATE_NAME: &str = "greeter";
-const MANIFEST: &str = include_str!("../../../templates/rust/Cargo.toml.txt");
-const ENDPOINTS: &str = include_str!("../../../templates/rust/config.toml.txt");
-const LINTS: &str = include_str!("../../../templates/rust/clippy.toml.txt");
+const MANIFEST: &str = include_str!("../../../../templates/rust/Cargo.toml.txt");
+const ENDPOINTS: &str = include_str!("../../../../templates/rust/config.toml.txt");
+const LINTS: &str = include_str!("../../../../templates/rust/clippy.toml.txt");
 /// The SDK is built and tested with this toolchain.
-const TOOLCHAIN: &str = include_str!("../../../../rust-toolchain.toml");
+const TOOLCHAIN: &str = include_str!("../../../../../rust-toolchain.toml");
 /// Names of dependencies, of built-in crates and of cargo's build folders, which cargo does not accept.
 const RESERVED_NAMES: [&str; 10] = [
     "holdfast",

@@ -7,7 +7,7 @@ use toml_edit::DocumentMut;
 use crate::output::Failure;
 
 /// The folder `client` of the source that this binary was built from.
-const DEFAULT_FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../client");
+const DEFAULT_FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../client");
 
 /// A source of the crate `holdfast`, which is not on crates.io yet.
 #[derive(Debug, PartialEq, Eq)]
@@ -93,8 +93,7 @@ fn installed_from() -> Option<Sdk> {
 fn repository_in(record: &str) -> Option<Sdk> {
     let record: DocumentMut = record.parse().ok()?;
     let mut packages = record.get("v1")?.as_table()?.iter();
-    let name = concat!(env!("CARGO_PKG_NAME"), " ");
-    let (package, _) = packages.find(|(package, _)| package.starts_with(name))?;
+    let (package, _) = packages.find(|(package, _)| package.starts_with("holdfast-cli "))?;
     let source = package.split_once("(git+")?.1.strip_suffix(')')?;
     let (url, revision) = source.rsplit_once('#')?;
     let references = ["branch=", "tag=", "rev="];

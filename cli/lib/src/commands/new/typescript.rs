@@ -11,19 +11,19 @@ use crate::output::Failure;
 const SOURCES: [(&str, &str); 3] = [
     (
         "workflows.ts",
-        include_str!("../../../templates/typescript/workflows.ts"),
+        include_str!("../../../../templates/typescript/workflows.ts"),
     ),
     (
         "workflows.test.ts",
-        include_str!("../../../templates/typescript/workflows.test.ts"),
+        include_str!("../../../../templates/typescript/workflows.test.ts"),
     ),
     (
         "main.ts",
-        include_str!("../../../templates/typescript/main.ts"),
+        include_str!("../../../../templates/typescript/main.ts"),
     ),
 ];
-const MANIFEST: &str = include_str!("../../../templates/typescript/package.json.txt");
-const SETTINGS: &str = include_str!("../../../templates/typescript/tsconfig.json.txt");
+const MANIFEST: &str = include_str!("../../../../templates/typescript/package.json.txt");
+const SETTINGS: &str = include_str!("../../../../templates/typescript/tsconfig.json.txt");
 const IGNORED: &str = "node_modules/\n";
 const TAKEN_NAMES: [&str; 2] = ["holdfast", "node_modules"];
 

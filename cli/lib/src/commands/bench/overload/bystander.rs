@@ -72,7 +72,7 @@ fn worker(client: &Client) -> Worker {
 impl Bystander {
     /// Returns once its payments have started.
     pub async fn start(endpoints: Vec<String>) -> Result<Self, Failure> {
-        let threads = Threads(Some(crate::new_runtime()?));
+        let threads = Threads(Some(crate::runtime::new_runtime()?));
         let client = threads.run(async move { Client::connect(&endpoints).await });
         let (client, (stop, stopped)) = (client.await??, oneshot::channel());
         let worker = threads.spawn(worker(&client).run_until(async { _ = stopped.await }));
