@@ -3,7 +3,6 @@
 #[cfg(not(holdfast_sim))]
 pub mod logs;
 #[cfg(not(holdfast_sim))]
-mod moved_modules;
 pub(crate) mod problem_log;
 #[cfg(not(holdfast_sim))]
 pub mod recent_log;

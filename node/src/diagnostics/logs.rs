@@ -14,7 +14,7 @@ use tracing_subscriber::{
 
 use holdfast_proto::stderr;
 
-use super::{moved_modules, recent_log};
+use super::recent_log;
 use crate::settings::{LogFormat, Settings};
 
 #[derive(Debug, thiserror::Error)]
@@ -49,7 +49,6 @@ pub fn init_logs(settings: &Settings) -> Result<(), LogError> {
     if installed.is_ok() {
         LOG_FILTER.get_or_init(|| handle);
         std::panic::set_hook(Box::new(report_panic));
-        moved_modules::warn_of_earlier_paths(&settings.log);
     }
     Ok(())
 }
@@ -70,7 +69,6 @@ fn report_panic(panic: &PanicHookInfo<'_>) {
 /// Replaces the filter of [`init_logs`]. A program that has installed another subscriber keeps its own.
 pub(crate) fn set_log_filter(filter: &str) -> Result<(), LogError> {
     let parsed = parse_filter(filter)?;
-    moved_modules::warn_of_earlier_paths(filter);
     if let Some(handle) = LOG_FILTER.get() {
         handle
             .reload(parsed)
@@ -80,10 +78,8 @@ pub(crate) fn set_log_filter(filter: &str) -> Result<(), LogError> {
 }
 
 fn parse_filter(filter: &str) -> Result<EnvFilter, LogError> {
-    EnvFilter::try_new(moved_modules::with_present_paths(filter)).map_err(|cause| {
-        LogError::Filter {
-            filter: filter.to_owned(),
-            cause: cause.to_string(),
-        }
+    EnvFilter::try_new(filter).map_err(|cause| LogError::Filter {
+        filter: filter.to_owned(),
+        cause: cause.to_string(),
     })
 }

@@ -9,9 +9,6 @@ from ..loads import Kind
 from .callers import Counters, Runs, given_load, print_measurement
 from .orders import Order, new_order, total_cents
 
-# Release 0.4.0 needs one call to start a run, and another one to wait for it.
-HAS_EXECUTE = hasattr(hf.AsyncClient, "execute")
-
 
 @hf.step
 async def noop(number: int) -> int:
@@ -51,10 +48,7 @@ async def main() -> None:
     async with hf.AsyncClient() as client, worker:
 
         async def execute(id: str, count: int) -> int:
-            if HAS_EXECUTE:
-                return await client.execute(workflow, id, count)
-            run = await client.start(workflow, id, count)
-            return await run.result()
+            return await client.execute(workflow, id, count)
 
         async def add(id: str) -> int:
             return await client.entity(Counter, id).request(Counter.add, 1)

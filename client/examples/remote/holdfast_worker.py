@@ -1,1 +1,0 @@
-../../../python/http_worker/holdfast_worker.py

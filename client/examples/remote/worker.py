@@ -1,1 +1,0 @@
-../../../python/http_worker/worker.py
