@@ -41,7 +41,7 @@ pub use assemble::RestoreReport;
 pub use copies::{Copies, NewRun, add_copies};
 pub use create::{Occasion, Progress};
 pub use error::BackupError;
-pub(crate) use location::{backups_around, proxy_for};
+pub(crate) use location::backups_around;
 pub use manifest::{Manifest, list};
 pub use repository::Repository;
 pub(crate) use restore::is_incomplete;

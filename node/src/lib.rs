@@ -15,6 +15,8 @@ pub mod backup;
 pub mod chaos;
 pub mod diagnostics;
 pub mod events;
+#[cfg(not(holdfast_sim))]
+mod http_client;
 pub mod leader;
 pub mod machine;
 pub mod metrics;

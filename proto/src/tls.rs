@@ -17,7 +17,10 @@ mod stream;
 
 use std::sync::Arc;
 
-use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
+use tokio_rustls::rustls::{
+    ClientConfig, RootCertStore,
+    crypto::{CryptoProvider, ring},
+};
 
 pub use certificates::{Identity, TlsError};
 pub use client::ClientTls;
@@ -35,4 +38,13 @@ pub use stream::Stream;
 )]
 pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
+}
+
+/// The settings for an HTTP client that opens only unencrypted connections. It accepts no certificate.
+pub fn without_roots() -> ClientConfig {
+    ClientConfig::builder_with_provider(provider())
+        .with_safe_default_protocol_versions()
+        .expect("ring supports the default versions of TLS")
+        .with_root_certificates(RootCertStore::empty())
+        .with_no_client_auth()
 }

@@ -17,7 +17,6 @@ use std::{
 };
 
 use axum::http::Uri;
-use hyper_util::client::proxy::matcher::{Intercept, Matcher};
 use object_store::{
     RetryConfig,
     aws::{AmazonS3Builder, Checksum},
@@ -27,7 +26,10 @@ use object_store::{
 use super::{
     BackupError, Repository, manifest::has_backups, repository::Storage, transport::Transport,
 };
-use crate::settings::backups::{BackupLocation, S3Settings};
+use crate::{
+    http_client::proxy_for,
+    settings::backups::{BackupLocation, S3Settings},
+};
 
 /// Requests to S3 are repeated for this long, unless an operator waits for the answer.
 const RETRY_MAX: Duration = Duration::from_secs(30);
@@ -133,12 +135,8 @@ impl S3Settings {
             BackupError::storage("opening", &place.to_string(), cause)
         };
         let is_plain = url.scheme_str() == Some("http");
-        let transport = if is_plain {
-            Transport::plain(&url)
-        } else {
-            let proxy = proxy_for(&url, &variable)?;
-            Transport::encrypted(&url, proxy.as_ref()).map_err(|cause| failed(&cause))?
-        };
+        let proxy = proxy_for(&url, &variable).map_err(BackupError::Refused)?;
+        let transport = Transport::new(&url, proxy.as_ref()).map_err(|cause| failed(&cause))?;
         let mut builder = AmazonS3Builder::new()
             .with_bucket_name(bucket)
             .with_region(region)
@@ -198,36 +196,6 @@ fn endpoint_url(endpoint: &str) -> Result<Uri, BackupError> {
              https://minio.example.com"
         ))),
     }
-}
-
-/// The proxy that the environment names for an encrypted endpoint. Errors do not show it, since it may have a password.
-pub(crate) fn proxy_for(
-    endpoint: &Uri,
-    variable: impl Fn(&str) -> Option<String>,
-) -> Result<Option<Intercept>, BackupError> {
-    let first = |names: [&str; 2]| names.into_iter().find_map(&variable);
-    let Some(proxy) = first(["HTTPS_PROXY", "https_proxy"]) else {
-        return Ok(None);
-    };
-    let exceptions = first(["NO_PROXY", "no_proxy"]).unwrap_or_default();
-    let find = |proxy: &str| {
-        let matcher = Matcher::builder()
-            .https(proxy)
-            .no(&exceptions)
-            .build_lossy();
-        matcher.intercept(endpoint)
-    };
-    // The library gives the same answer for an exception as for a proxy that it cannot read.
-    if find("http://any-proxy").is_none() {
-        return Ok(None);
-    }
-    let found = find(proxy.trim()).filter(|found| found.uri().scheme_str() == Some("http"));
-    found.map(Some).ok_or_else(|| {
-        BackupError::Refused(format!(
-            "HTTPS_PROXY is not the URL of an HTTP proxy; set it to one such as http://proxy.example.com:3128, or add {} to NO_PROXY",
-            endpoint.host().unwrap_or_default()
-        ))
-    })
 }
 
 fn has_valid_server(url: &Uri) -> bool {
@@ -509,35 +477,6 @@ mod tests {
         assert!(refused.contains("is not a region"), "{refused}");
         let refused = open(plain, "auto", "my bucket").unwrap();
         assert!(refused.contains("is not a bucket"), "{refused}");
-    }
-
-    #[test]
-    fn the_proxy_of_the_environment_applies_unless_the_endpoint_is_an_exception() {
-        let find = |variables: &[(&str, &str)]| {
-            let variable = |name: &str| {
-                let found = variables.iter().find(|(known, _)| *known == name);
-                found.map(|(_, value)| (*value).to_owned())
-            };
-            let found = proxy_for(&Uri::from_static("https://s3.example.com"), variable);
-            let found = found.map_err(|refused| refused.to_string())?;
-            Ok::<_, String>(found.map(|proxy| proxy.uri().to_string()))
-        };
-        let through_proxy = Ok(Some("http://proxy:3128/".to_owned()));
-        assert_eq!(find(&[]), Ok(None));
-        assert_eq!(find(&[("https_proxy", "proxy:3128\n")]), through_proxy);
-        let proxy = ("HTTPS_PROXY", "http://ada:5ec4e7@proxy:3128");
-        assert_eq!(find(&[proxy, ("NO_PROXY", "example.org")]), through_proxy);
-        assert_eq!(find(&[proxy, ("NO_PROXY", "a, .example.com")]), Ok(None));
-        for unusable in ["socks5://ada:5ec4e7@proxy", "https://proxy", "my proxy"] {
-            let proxy = ("HTTPS_PROXY", unusable);
-            let refused = find(&[proxy]).unwrap_err();
-            assert!(
-                refused.contains("add s3.example.com to NO_PROXY"),
-                "{refused}"
-            );
-            assert!(!refused.contains("5ec4e7"), "{refused}");
-            assert_eq!(find(&[proxy, ("no_proxy", "*")]), Ok(None));
-        }
     }
 
     #[test]

@@ -9,26 +9,18 @@ use std::{
 
 use axum::{
     body::{Body, to_bytes},
-    http::{Request, StatusCode, header},
+    http::{Request, Response, StatusCode, Uri, header},
 };
 use futures::future::BoxFuture;
-use hyper_rustls::HttpsConnectorBuilder;
-use hyper_util::{
-    client::legacy::{
-        Client, ResponseFuture,
-        connect::{HttpConnector, proxy::Tunnel},
-    },
-    rt::TokioExecutor,
-};
 use oauth2::{AccessToken, AsyncHttpClient, HttpRequest, HttpResponse, basic::BasicErrorResponse};
 use serde::de::DeserializeOwned;
 use tokio_rustls::rustls;
 
-use holdfast_proto::tls::{ClientTls, TlsError};
+use holdfast_proto::tls::{self, ClientTls, TlsError};
 
 use super::Failure;
 use crate::{
-    backup::proxy_for,
+    http_client::{self, proxy_for},
     settings::sign_in::{Url, is_protected},
 };
 
@@ -64,18 +56,13 @@ impl Transport {
         serde_json::from_slice(response.body()).map_err(|why| unusable(why.to_string()))
     }
 
-    async fn send(self, mut request: HttpRequest) -> Result<HttpResponse, Failure> {
+    async fn send(self, request: HttpRequest) -> Result<HttpResponse, Failure> {
         let url = request.uri().to_string();
         verify_protected(&url)?;
-        // Some firewalls refuse requests without it.
-        request.headers_mut().insert(
-            header::USER_AGENT,
-            header::HeaderValue::from_static("holdfast"),
-        );
-        let response = self.start(request.map(Body::from))?.await;
-        let (head, body) = response
-            .map_err(|error| no_answer(&url, &error))?
-            .into_parts();
+        let client = self.client_for(request.uri())?;
+        let failed = |error: reqwest::Error| no_answer(&url, &error);
+        let response = client.execute(request.try_into().map_err(failed)?).await;
+        let (head, body) = Response::from(response.map_err(failed)?).into_parts();
         if head.status.is_server_error() || head.status == StatusCode::TOO_MANY_REQUESTS {
             return Err(Failure::Unreachable(format!("{url}: {}", head.status)));
         }
@@ -94,36 +81,22 @@ impl Transport {
         Ok(HttpResponse::from_parts(head, body.to_vec()))
     }
 
-    /// The endpoints of a provider may be on several hosts, so each request has a connection of its own.
-    fn start(&self, request: Request<Body>) -> Result<ResponseFuture, Failure> {
-        let client = Client::builder(TokioExecutor::new());
-        let mut tcp = HttpConnector::new();
-        if request.uri().scheme_str() == Some("http") {
-            return Ok(client.build(tcp).request(request));
-        }
-        tcp.enforce_http(false);
-        let tls = trust(self.ca.as_deref())
-            .map_err(|cause| Failure::Settings(format!("sign_in.ca: {cause}")))?;
-        let tls = HttpsConnectorBuilder::new()
-            .with_tls_config(tls.for_http())
-            .https_only()
-            .enable_http1();
-        let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
-        let proxy = proxy_for(request.uri(), variable)
-            .map_err(|cause| Failure::Settings(cause.to_string()))?;
-        // No proxy reaches the loopback addresses of this machine.
-        let is_local = matches!(
-            request.uri().host(),
-            Some("localhost" | "127.0.0.1" | "[::1]")
-        );
-        let Some(proxy) = proxy.filter(|_| !is_local) else {
-            return Ok(client.build(tls.wrap_connector(tcp)).request(request));
+    /// The endpoints of a provider may be on several hosts, and `sign_in.ca` may change, so each request has its own client.
+    fn client_for(&self, url: &Uri) -> Result<reqwest::Client, Failure> {
+        let tls = if url.scheme_str() == Some("http") {
+            tls::without_roots()
+        } else {
+            trust(self.ca.as_deref())
+                .map_err(|cause| Failure::Settings(format!("sign_in.ca: {cause}")))?
+                .for_http()
         };
-        let mut tunnel = Tunnel::new(proxy.uri().clone(), tcp);
-        if let Some(password) = proxy.basic_auth() {
-            tunnel = tunnel.with_auth(password.clone());
-        }
-        Ok(client.build(tls.wrap_connector(tunnel)).request(request))
+        let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
+        let proxy = proxy_for(url, variable).map_err(Failure::Settings)?;
+        // No proxy reaches the loopback addresses of this machine.
+        let is_local = matches!(url.host(), Some("localhost" | "127.0.0.1" | "[::1]"));
+        http_client::builder(tls, proxy.as_ref().filter(|_| !is_local))
+            .and_then(reqwest::ClientBuilder::build)
+            .map_err(|cause| Failure::Settings(cause.to_string()))
     }
 }
 
