@@ -4,6 +4,7 @@
 
 use std::{borrow::Cow, fmt, hash::Hasher, io, path::Path};
 
+use encoding_rs::UTF_8;
 use serde::{
     Deserializer as _,
     de::{Error, Visitor},
@@ -42,24 +43,18 @@ pub fn optional_id<'de, D: serde::Deserializer<'de>>(
 /// Decodes the text of a file or a request body: UTF-8 with or without a byte order mark, or UTF-16
 /// with one.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, String> {
-    let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units = bytes
-            .chunks(2)
-            .map(|pair| unit([pair[0], *pair.get(1).unwrap_or(&0)]));
-        let text: Result<String, _> = char::decode_utf16(units).collect();
-        text.map(Cow::Owned)
-            .map_err(|_| "it is not valid UTF-16".to_owned())
-    };
-    match bytes {
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] => utf8(rest),
-        // JSON begins with an ASCII character. In UTF-16, one of its two bytes is zero.
-        [first, second, ..] if (*first == 0) != (*second == 0) => {
-            Err("it is UTF-16 without a byte order mark; save it as UTF-8".to_owned())
-        }
-        _ => utf8(bytes),
+    let (text, encoding, is_malformed) = UTF_8.decode(bytes);
+    if is_malformed {
+        let valid = text
+            .chars()
+            .take_while(|c| *c != char::REPLACEMENT_CHARACTER);
+        let line = valid.filter(|c| *c == '\n').count() + 1;
+        let encoding = encoding.name();
+        return Err(format!(
+            "it is not valid {encoding} in line {line}; save it as UTF-8"
+        ));
     }
+    Ok(text)
 }
 
 /// Reads a text file in any of the encodings that [`decode`] knows. Some shells write UTF-16.
@@ -67,14 +62,6 @@ pub fn read_text(path: impl AsRef<Path>) -> io::Result<String> {
     let bytes = std::fs::read(path)?;
     let text = decode(&bytes).map_err(|cause| io::Error::new(io::ErrorKind::InvalidData, cause))?;
     Ok(text.into_owned())
-}
-
-fn utf8(bytes: &[u8]) -> Result<Cow<'_, str>, String> {
-    let text = std::str::from_utf8(bytes).map(Cow::Borrowed);
-    text.map_err(|cause| {
-        let position = cause.valid_up_to() + 1;
-        format!("it is not valid UTF-8 at byte {position}; save it as UTF-8")
-    })
 }
 
 /// Checks that a text is one JSON value, and returns it without the spaces around it. Errors name
@@ -106,6 +93,7 @@ pub fn explain(text: &str, cause: &serde_json::Error) -> String {
         Some(',') if rest.trim_end() == "," && cause.to_string().starts_with("trailing") => {
             return format!("{TRAILING_COMMA} {position}; JSON has no comma after the value");
         }
+        Some('\0') => "a zero byte suggests UTF-16 without a byte order mark, so save it as UTF-8",
         Some(quote) if "'‘’‚“”„«»".contains(quote) => {
             "JSON has only straight double quotes (\")"
         }
@@ -351,10 +339,15 @@ mod tests {
         assert_eq!(decode(b"\xff\xfe{\0}\0").unwrap(), "{}");
         assert_eq!(decode(b"\xfe\xff\0{\0}").unwrap(), "{}");
         assert_eq!(decode("ä".as_bytes()).unwrap(), "ä");
-        let latin1 = decode(b"ab\xff").unwrap_err();
-        assert!(latin1.ends_with("byte 3; save it as UTF-8"), "{latin1}");
-        for without_mark in [b"{\0}\0", b"\0{\0}"] {
-            let refused = decode(without_mark).unwrap_err();
+        let latin1 = decode(b"a\nb\xff").unwrap_err();
+        assert_eq!(latin1, "it is not valid UTF-8 in line 2; save it as UTF-8");
+        assert!(decode(b"\xff\xfe{\0}").unwrap_err().contains("UTF-16"));
+    }
+
+    #[test]
+    fn the_refusal_of_utf16_without_a_byte_order_mark_names_the_cause() {
+        for without_mark in [b"{\0}\0", b"\0{\0}", b"1\x002\0"] {
+            let refused = value(&decode(without_mark).unwrap()).unwrap_err();
             assert!(
                 refused.contains("UTF-16 without a byte order mark"),
                 "{refused}"

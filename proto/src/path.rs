@@ -25,58 +25,32 @@ pub fn is_literal(text: &str) -> bool {
 
 /// As [`parse`], with these variables, and whatever files exist.
 pub fn expand(text: &str, variable: impl Fn(&str) -> Option<OsString>) -> Result<PathBuf, String> {
+    let text = text.trim();
+    if text.is_empty() {
+        return Err("the path is empty".to_owned());
+    }
+    if let Some(found) = text.chars().find(|c| c.is_control()) {
+        return Err(format!("the path contains {found:?}; remove it"));
+    }
+    if text
+        .rsplit_once("${")
+        .is_some_and(|(_, rest)| !rest.contains('}'))
+    {
+        return Err("a variable in a path is written as $NAME or ${NAME}".to_owned());
+    }
     let value_of = |name: &str| {
-        let value = variable(name).filter(|value| !value.is_empty());
-        value.ok_or_else(|| {
+        let value = variable(name).and_then(|value| value.into_string().ok());
+        value.filter(|value| !value.is_empty()).ok_or_else(|| {
             format!("the path needs the variable {name}, which is not set; write the whole path")
         })
     };
-    let mut rest = text.trim();
-    if rest.is_empty() {
-        return Err("the path is empty".to_owned());
-    }
-    if let Some(found) = rest.chars().find(|c| c.is_control()) {
-        return Err(format!("the path contains {found:?}; remove it"));
-    }
-    let mut path = OsString::new();
-    if let Some(below_home) = rest.strip_prefix('~') {
-        if !below_home.is_empty() && !below_home.starts_with('/') {
+    let home = match text.split('/').next() {
+        Some("~") => Some(value_of("HOME")?),
+        Some(first) if first.starts_with('~') => {
             return Err("only ~/ stands for a home folder; write the whole path, or ./~ for a name that begins with ~".to_owned());
         }
-        path.push(value_of("HOME")?);
-        rest = below_home;
-    }
-    while let Some((before, after)) = rest.split_once('$') {
-        path.push(before);
-        let (name, behind) = split_variable(after)?;
-        match name {
-            "" => path.push("$"),
-            name => path.push(value_of(name)?),
-        }
-        rest = behind;
-    }
-    path.push(rest);
-    Ok(path.into())
-}
-
-/// Splits the text after a `$` into the name of a variable and the rest. The name is empty if there is none.
-fn split_variable(text: &str) -> Result<(&str, &str), String> {
-    let name_bytes = |text: &str| {
-        let is_in_name = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_';
-        let is_number = text.starts_with(|c: char| c.is_ascii_digit());
-        if is_number {
-            0
-        } else {
-            text.bytes().take_while(is_in_name).count()
-        }
+        _ => None,
     };
-    let Some(in_braces) = text.strip_prefix('{') else {
-        return Ok(text.split_at(name_bytes(text)));
-    };
-    match in_braces.split_once('}') {
-        Some((name, rest)) if !name.is_empty() && name_bytes(name) == name.len() => {
-            Ok((name, rest))
-        }
-        _ => Err("a variable in a path is written as $NAME or ${NAME}".to_owned()),
-    }
+    let path = shellexpand::full_with_context(text, || home, |name| value_of(name).map(Some));
+    Ok(path.map_err(|error| error.cause)?.into_owned().into())
 }

@@ -145,7 +145,7 @@ fn a_duration_means_the_same_alone_in_a_rate_and_in_a_time_and_after_it_was_prin
     let mut accepted = 0;
     for text in texts(parts, 4).take(20_000) {
         let ago = forms::time(&format!("{text} ago"), &TimeZone::UTC);
-        let Ok(duration) = forms::duration_or_seconds(&text) else {
+        let Ok(duration) = forms::duration(&text) else {
             assert!(ago.is_err(), "{text:?}");
             let has_number = text.trim().starts_with(|c: char| c.is_ascii_digit());
             assert!(
@@ -155,14 +155,12 @@ fn a_duration_means_the_same_alone_in_a_rate_and_in_a_time_and_after_it_was_prin
             continue;
         };
         accepted += 1;
-        let lacks_unit = forms::unit_warning(&text).is_some();
-        assert_eq!(lacks_unit, forms::duration(&text).is_err(), "{text:?}");
         assert_eq!(forms::lenient_duration(&text), Ok(duration), "{text:?}");
         assert_eq!(
             forms::duration(&forms::format_duration(duration)),
             Ok(duration)
         );
-        assert_eq!(ago.is_err(), lacks_unit, "{text:?}");
+        assert!(ago.is_ok(), "{text:?}");
         let rate = (duration > Duration::ZERO).then_some((7, duration));
         assert_eq!(forms::rate(&format!("7/{text}")).ok(), rate, "{text:?}");
     }
@@ -234,7 +232,17 @@ fn a_path_is_what_a_shell_makes_of_it_or_is_refused() {
         found.map(|(_, value)| OsString::from(value))
     };
     let parts = &[
-        "~", "/", "/", "data", "$HOME", "${DISK}", "$DISK", "$UNSET", ".", "-",
+        "~",
+        "/",
+        "/",
+        "data",
+        "$HOME",
+        "${DISK}",
+        "$DISK",
+        "$UNSET",
+        "${UNSET:-/mnt}",
+        ".",
+        "-",
     ];
     let paths = texts(parts, 4).take(500);
     let accepted = paths.filter_map(|text| Some((path::expand(&text, variable).ok()?, text)));
@@ -251,7 +259,7 @@ fn a_path_is_what_a_shell_makes_of_it_or_is_refused() {
         printed.lines().map(PathBuf::from).collect::<Vec<_>>(),
         paths
     );
-    for text in ["~ada/data", "${DISK:-/mnt}", "a\tb", "\t"] {
+    for text in ["~ada/data", "${DISK/data", "a\tb", "\t"] {
         assert!(path::expand(text, variable).is_err(), "{text:?}");
     }
 }
