@@ -10,7 +10,7 @@
     reason = "generated"
 )]
 pub mod v1 {
-    tonic::include_proto!("holdfast.v1");
+    include!("../generated/holdfast.v1.rs");
 }
 
 /// Calls between the nodes of a cluster.
@@ -21,7 +21,7 @@ pub mod v1 {
     reason = "generated"
 )]
 pub mod peer {
-    tonic::include_proto!("holdfast.peer");
+    include!("../generated/holdfast.peer.rs");
 }
 
 /// Log entries and rows as they are stored.
@@ -32,7 +32,7 @@ pub mod peer {
     reason = "generated"
 )]
 pub mod stored {
-    include!(concat!(env!("OUT_DIR"), "/holdfast.stored.rs"));
+    include!("../generated/holdfast.stored.rs");
 }
 
 pub mod address;
@@ -77,4 +77,4 @@ pub const LARGE_MESSAGE_BYTES_MAX: usize = 104 << 20;
 pub const HIDDEN_TOKEN: &str = "00000000000000000000000000000000";
 
 /// The descriptors of all messages and services, for gRPC reflection.
-pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/holdfast.fds"));
+pub const DESCRIPTORS: &[u8] = include_bytes!("../generated/holdfast.fds");

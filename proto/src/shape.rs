@@ -68,19 +68,19 @@ pub struct Shape {
     /// The shape of an array's items.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub items: Option<Box<Shape>>,
-    /// The smallest and the largest whole number, if both are known. Older nodes ignore them.
+    /// The smallest and the largest whole number, if both are known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub minimum: Option<i64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub maximum: Option<u64>,
     /// The variants of an enum that have no value, such as `"approve"`, and those that have one, such as `{"Ok": 7}`. If
-    /// both are empty, all names are allowed. Older nodes ignore them.
+    /// both are empty, all names are allowed.
     #[serde(rename = "x-words", default, skip_serializing_if = "Vec::is_empty")]
     pub words: Vec<String>,
     #[serde(rename = "x-variants", default, skip_serializing_if = "Vec::is_empty")]
     pub variants: Vec<String>,
     /// The field that names the variant of an enum, as in `{"kind": "card", "number": "1"}`. It is not among the
-    /// `properties`, because a form with only this field could not hold the others. Older nodes ignore it.
+    /// `properties`, because a form with only this field could not hold the others.
     #[serde(rename = "x-tag", default, skip_serializing_if = "Option::is_none")]
     pub tag: Option<Box<Tag>>,
     /// The input of a workflow as its type declares it. Nodes do not check it. Only this shape and its parts have the

@@ -349,7 +349,6 @@ fn level_hold(status: &v1::ClusterStatusReply) -> Option<String> {
     })
 }
 
-/// Nodes of an older release do not say whether there is a backup.
 fn no_backup(status: &v1::ClusterStatusReply) -> Option<String> {
     (status.last_backup_unix_ms == Some(0)).then(|| {
         "no backup: if the disks of a majority are lost, so are all runs; `holdfast cluster set backup.to=PLACE` lets the cluster \

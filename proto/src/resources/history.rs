@@ -17,7 +17,7 @@ pub struct WorkflowHistory {
     until: String,
     /// The length of an interval.
     interval_seconds: u32,
-    /// Whether the cluster records durations. It begins to do so when all nodes have release 0.6.0 or a later one.
+    /// Whether the cluster records durations. It is always `true`.
     recording: bool,
     runs: DurationSeries,
     /// The attempts at each step, probe and undo. The largest slowdown comes first, and then the longest median.

@@ -31,19 +31,18 @@ pub struct Worker {
     slots: u32,
     /// Attempts that the worker executes at the same time, in all partitions together. `null` if it has set none.
     capacity: Option<u32>,
-    /// Attempts in progress in this partition. `null` if its leader has a release before 0.4.0.
+    /// Attempts in progress in this partition.
     attempts: Option<u32>,
-    /// Runs that the worker drives in this partition. `null` if its leader has a release before 0.4.0.
+    /// Runs that the worker drives in this partition.
     runs: Option<u32>,
     /// When the worker connected first.
     #[schema(format = DateTime)]
     since: String,
     /// Whether the worker is connected to the leader.
     connected: bool,
-    /// ID of the node that forwards the stream of the worker to the leader. `null` if there is none, or if the leader has a release before 0.4.0.
+    /// ID of the node that forwards the stream of the worker to the leader. `null` if there is none.
     forwarded_by: Option<String>,
-    /// Its attempts in this partition that have failed with a retryable error, a panic or a timeout. `null` if the leader has a
-    /// release before 0.5.0.
+    /// Its attempts in this partition that have failed with a retryable error, a panic or a timeout.
     failed_attempts: Option<String>,
     /// Whether its attempts keep failing, while those of another worker for the same work do not. It gets less work.
     failing: bool,
@@ -166,8 +165,7 @@ pub struct Queue {
     capacity: String,
     /// Workers that have set no capacity.
     workers_without_capacity: u32,
-    /// Places that this partition uses, and its attempts at workers without a capacity. `null` if its leader has a release
-    /// before 0.4.0.
+    /// Places that this partition uses, and its attempts at workers without a capacity.
     places_in_use: Option<String>,
     /// The tenants with the most waiting work, at most five, and the largest first.
     largest_tenants: Vec<TenantDepth>,
