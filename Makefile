@@ -79,20 +79,20 @@ fix: ## formats the code and applies lints
 
 ## Everything
 ci_parts = test second-tier-rust second-tier-typescript test-budgets test-namespaces test-console-short test-releases \
-  judge-ci test-guest-faults test-bank faults
+  judge-ci test-bank-ci faults
 ci_early_parts = check-format check-typescript check-dependencies check-workflows second-tier-python test-databases test-nginx \
   test-openapi test-manifests test-wheels test-demo-typescript
-ci_background_parts = build-tests last-release check-rust check-python sim-ci
-ci: ## runs the demo, and everything else that CI runs
-	@scripts/ci '$(ci_early_parts)' '$(ci_parts)' '$(ci_background_parts)'
+ci_background_parts = build-tests check-rust check-python sim-ci
+selected = $(if $(PART),$(filter $(PART),$1),$1)
+ci: ## runs the demo, and everything else that CI runs (PART=… selects one of the parts that `make list-ci` prints)
+	@scripts/ci '$(call selected,$(ci_early_parts))' '$(call selected,$(ci_parts))' '$(call selected,$(ci_background_parts))'
+list-ci:
+	@printf '%s\n' $(filter-out build-tests,$(ci_early_parts) $(ci_parts) $(ci_background_parts))
 build-tests:
 	@$(ready)
 	scripts/test/rust --build --bin jepsen --bin jepsen-judge --bin budgets --example released
 second-tier-%:
 	@LANGUAGES=$* $(MAKE) --no-print-directory test-second-tier
-last-release:
-	@$(ready)
-	scripts/released
 night: ## runs what is too long for CI, with new seeds (root; ONLY=… selects parts, SEED=… repeats a night)
 	@scripts/night $(ONLY)
 
@@ -225,14 +225,14 @@ test-providers: ## tests the adapters for agents with the libraries of OpenAI, A
 	scripts/test/providers
 	$(program)
 	PROVIDERS=all scripts/test/typescript test/ai/providers.test.ts test/ai/chat.test.ts
-test-releases: ## tests programs, workers, nodes and data of earlier releases together with this one
+test-releases: ## tests the data of all releases, and the programs and interfaces of the last one
 	@scripts/setup /proc $(python_with_venv) faketime
 	$(ready)
 	scripts/test/releases
-test-older-releases: ## runs the examples of older releases than the last one, and the tests that need their builds
+test-last-release: ## builds the last release, and tests its workers and nodes together with this one
 	@scripts/setup /proc $(python_with_venv) faketime
 	$(ready)
-	scripts/test/releases --night
+	scripts/test/releases --last
 test-wheels: ## tries `make demo-python`, and installs its wheels without Rust (WHEELS=FOLDER tries these instead, as root)
 	@scripts/setup $(python_with_venv) strip:binutils pgrep:procps
 	$(if $(WHEELS),,$(ready); $(server); scripts/try/first-project python)
@@ -358,6 +358,8 @@ test-bank: ## only audits payments through faults, deploys and restores, in all 
 	$(ready)
 	$(harness)
 	scripts/test/bank $(LENGTH)
+test-bank-ci: ## does the same with workers in Rust, and in one short test run with workers in Python
+	@$(MAKE) --no-print-directory test-bank LENGTH=ci
 test-sites: ## audits payments while whole sites are cut off or killed, and measures steps and failovers (root; LENGTH=long, SEED=1)
 	@scripts/setup /proc $(python) ip:iproute2 iptables
 	$(ready)
@@ -367,7 +369,7 @@ faults: ## only tests real processes with workers in Rust under faults (PROFILE=
 	@scripts/setup /proc ip:iproute2 iptables faketime strace
 	$(ready)
 	$(harness)
-	scripts/released >/dev/null
+	$(if $(filter-out ci,$(PROFILE)),scripts/released >/dev/null)
 	$(jepsen) run --bin $(bin) --profile $(or $(PROFILE),ci) --seed $(or $(SEED),42) --jobs $(or $(JOBS),$(processors))
 test-failpoints: ## tests the faults that need a server with failpoints, alone and with the other faults
 	@$(MAKE) --no-print-directory faults PROFILE=failpoints JOBS=$(or $(JOBS),1)
@@ -407,28 +409,3 @@ fuzz-api: ## sends a node random HTTP requests, and compares its responses with 
 	$(ready)
 	$(program)
 	scripts/test/fuzz-api $(bin) $(if $(SEED),--seed $(SEED))
-
-# Earlier names of targets.
-browser: test-console-short
-console: test-console
-format: check-format
-images: test-crash-images
-installed: test-debian-package
-mac: check-mac
-manifests: test-manifests
-mixed: test-mixed-cluster
-monitoring: test-monitoring
-newest-python: test-newest-python
-openapi: test-openapi
-packets: test-namespaces
-pip: test-wheels
-pip-git: test-pip-git
-pytest: test-python
-python: check-python
-pythons: test-python-versions
-released: test-releases
-rules: kubernetes-alerts
-selftest: test-planted-bugs
-shipped: check-no-failpoints
-test-newest-node: test-typescript test-typescript-examples
-test-node-versions: test-typescript test-npm test-typescript-examples

@@ -36,7 +36,7 @@ jobs:
       - run: apt-get update && apt-get install -y --no-install-recommends bzip2 ca-certificates curl git make procps zstd
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # the tests of earlier releases build their commits
+          fetch-depth: 0 # the tests of the last release use its commit
           persist-credentials: false
       - run: git config --system --add safe.directory '*'
       - uses: actions/setup-node@v5
@@ -45,14 +45,21 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - uses: actions/cache@v4
+      - id: libraries
+        uses: actions/cache/restore@v4
         with:
           path: |
             /cache/holdfast/jemalloc
             /cache/holdfast/released
             /cache/holdfast/rocksdb
-          key: ${{ inputs.name }}-${{ hashFiles('Cargo.lock', 'tests/released/list') }}
-          restore-keys: ${{ inputs.name }}-
+          key: ${{ inputs.name }}-libraries-${{ hashFiles('Cargo.lock', 'tests/released/list') }}
+          restore-keys: ${{ inputs.name }}-libraries-
+      # With which files a part of CI has passed.
+      - uses: actions/cache@v4
+        with:
+          path: /cache/holdfast/ci-passed
+          key: ${{ inputs.name }}-passed-${{ github.sha }}
+          restore-keys: ${{ inputs.name }}-passed-
       - if: inputs.packages-after != ''
         uses: actions/download-artifact@v5
         with:
@@ -60,6 +67,15 @@ jobs:
           path: target/earlier
       # rustup refuses a home folder that is not that of the user.
       - run: HOME=/root ${{ inputs.command }}
+      # Also after a failure, so that the next try need not compile them again.
+      - if: always() && steps.libraries.outputs.cache-hit != 'true'
+        uses: actions/cache/save@v4
+        with:
+          path: |
+            /cache/holdfast/jemalloc
+            /cache/holdfast/released
+            /cache/holdfast/rocksdb
+          key: ${{ steps.libraries.outputs.cache-primary-key }}
       - if: inputs.packages-after != ''
         uses: actions/upload-artifact@v4
         with:

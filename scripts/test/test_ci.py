@@ -17,6 +17,8 @@ quick:
 \t@for n in $$(seq 15); do printf '%s.25\\tquick test %s\\n' $$n $$n; done >>"$$TEST_TIMES"
 slow:
 \t@for n in $$(seq 101 110); do printf '%s.25\\tslow test %s\\n' $$n $$n; done >>"$$TEST_TIMES"
+proxy:
+\t@grep -q right proxy.conf
 broken:
 \t@false
 """
@@ -30,10 +32,18 @@ def repository(tmp_path: Path) -> Path:
         shutil.copy(ROOT / script, folder / script)
     shutil.copy(ROOT / ".gitignore", folder)
     (folder / "Makefile").write_text(MAKEFILE)
-    commit = ["-c", "user.name=test", "-c", "user.email=test@example.com", "commit", "--no-gpg-sign", "-m", "Test"]
-    for arguments in (["init"], ["add", "."], commit):
-        subprocess.run(["git", *arguments], cwd=folder, check=True, capture_output=True)
+    (folder / "proxy.conf").write_text("right")
+    (folder / "scripts/test").mkdir()
+    (folder / "scripts/test/own-files.txt").write_text("proxy proxy.conf\n")
+    subprocess.run(["git", "init"], cwd=folder, check=True, capture_output=True)
+    commit(folder)
     return folder
+
+
+def commit(repository: Path) -> None:
+    author = ["-c", "user.name=test", "-c", "user.email=test@example.com"]
+    for arguments in (["add", "."], [*author, "commit", "--no-gpg-sign", "-m", "Test"]):
+        subprocess.run(["git", *arguments], cwd=repository, check=True, capture_output=True)
 
 
 def run_ci(repository: Path, **variables: str) -> subprocess.CompletedProcess[str]:
@@ -74,3 +84,34 @@ def test_only_the_times_of_the_last_30_runs_are_kept(repository: Path) -> None:
     run_ci(repository)
     years = sorted(run.name[:4] for run in runs.iterdir())
     assert (len(years), years[0]) == (30, "1972")
+
+
+def verdict_of_proxy(repository: Path, changed_file: str, content: str) -> str:
+    (repository / changed_file).write_text(content)
+    commit(repository)
+    lines = run_ci(repository, MORE="proxy").stdout.splitlines()
+    return next(line for line in lines if "make proxy" in line).split()[1]
+
+
+def test_a_part_with_own_files_is_left_out_only_if_it_has_passed_with_them(repository: Path) -> None:
+    assert verdict_of_proxy(repository, "other", "1") == "passed"
+    assert verdict_of_proxy(repository, "other", "2") == "left"
+    assert verdict_of_proxy(repository, "proxy.conf", "wrong") == "FAILED"
+    assert verdict_of_proxy(repository, "other", "3") == "FAILED"
+    assert verdict_of_proxy(repository, "proxy.conf", "right") == "passed"
+
+
+def test_a_file_of_a_part_that_does_not_exist_is_an_error(repository: Path) -> None:
+    (repository / "proxy.conf").rename(repository / "moved.conf")
+    commit(repository)
+    ended = run_ci(repository, MORE="proxy")
+    assert ended.returncode != 0
+    assert "proxy.conf" in ended.stderr
+
+
+def test_each_part_that_ci_may_leave_out_runs_at_night() -> None:
+    lines = (ROOT / "scripts/test/own-files.txt").read_text().splitlines()
+    parts = {line.split()[0] for line in lines if line.startswith("test-")}
+    at_night = subprocess.check_output([ROOT / "scripts/night", "--list"], text=True).split()
+    # `make test-npm` begins with the steps of this part.
+    assert parts - set(at_night) == {"test-demo-typescript"}
