@@ -26,7 +26,7 @@ pub use self::sim::Sim;
 
 use holdfast_jepsen::terminal::{print_progress, print_results};
 // Times have the same forms as on the command line of Holdfast.
-use holdfast_proto::forms::duration_or_seconds as parse_time;
+use holdfast_proto::forms::duration as parse_time;
 
 /// All invariants held.
 pub const VALID: u8 = 0;

@@ -262,7 +262,7 @@ fn lease_term_ms(options: &Options) -> Result<u64, SetupError> {
     let read_term = || {
         let settings: toml::Table = String::from_utf8_lossy(&output.stdout).parse().ok()?;
         let term = settings.get("lease")?.get("term")?.as_str()?;
-        u64::try_from(forms::lenient_duration(term).ok()?.as_millis()).ok()
+        u64::try_from(forms::duration(term).ok()?.as_millis()).ok()
     };
     read_term().ok_or_else(|| {
         let error = String::from_utf8_lossy(&output.stderr);

@@ -48,7 +48,7 @@ pub struct Args {
     #[arg(long, requires = "seed")]
     trace: bool,
     /// Stop after this time even if seeds are left, e.g. 90s, 10m or 2h
-    #[arg(long = "for", value_parser = forms::duration_or_seconds)]
+    #[arg(long = "for", value_parser = forms::duration)]
     at_most: Option<Duration>,
     /// Number of threads [default: the number of processors]
     #[arg(long)]
