@@ -17,7 +17,6 @@ pub mod audit_log;
 pub mod bounds;
 pub mod command_table;
 pub mod commands;
-pub mod edit_distance;
 pub mod effect;
 pub mod entry;
 pub mod error_report;

@@ -14,7 +14,6 @@ use holdfast_proto::{
 };
 use holdfast_raft::Replica;
 use holdfast_scheduler::{
-    edit_distance::edit_distance,
     ids::Name,
     rows::{Fault, ReadRows, TypedRows},
     time::Timestamp,
@@ -123,7 +122,7 @@ pub fn verify(name: &str, value: &str) -> Result<(), String> {
         let typed = name.trim().to_lowercase();
         let nearest = names
             .iter()
-            .min_by_key(|known| edit_distance(known, &typed));
+            .min_by_key(|known| strsim::levenshtein(known, &typed));
         let nearest = nearest.copied().unwrap_or_default();
         return Err(format!("unknown setting {name}; did you mean {nearest}?"));
     }

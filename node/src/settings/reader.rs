@@ -15,7 +15,7 @@ use holdfast_proto::{
     blanks, forms, json, path,
 };
 use holdfast_raft::{LogRetention, Profile, log::Durability, platform::Users};
-use holdfast_scheduler::{edit_distance::edit_distance, entry::KeyHash};
+use holdfast_scheduler::entry::KeyHash;
 
 use super::{
     Advertise, ClockSettings, DiskMarks, ENVIRONMENT_PREFIX, KEYS, LeaseSettings, Listen,
@@ -142,8 +142,10 @@ impl Reader {
         let in_table = KEYS
             .iter()
             .find(|key| name.ends_with(&format!(".{}", key.name)));
-        let nearest =
-            in_table.or_else(|| KEYS.iter().min_by_key(|key| edit_distance(key.name, name)));
+        let nearest = in_table.or_else(|| {
+            KEYS.iter()
+                .min_by_key(|key| strsim::levenshtein(key.name, name))
+        });
         let nearest = nearest.map_or("", |key| key.name);
         let remedy = if in_table.is_some() && matches!(source, Source::File(_)) {
             " Write it above the first table."

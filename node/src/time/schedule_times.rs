@@ -18,7 +18,6 @@ use jiff::{
 
 use holdfast_scheduler::{
     bounds,
-    edit_distance::edit_distance,
     entry::{ScheduledTime, Timing},
     ids::RunId,
     time::Timestamp,
@@ -310,7 +309,7 @@ fn find_zone_in(machine: &TimeZoneDatabase, name: &str) -> Result<TimeZone, BadT
         let difference = |known: &str| {
             let known = known.to_lowercase();
             let city = known.rsplit('/').next().unwrap_or_default();
-            edit_distance(&known, &wanted).min(edit_distance(city, &wanted))
+            strsim::levenshtein(&known, &wanted).min(strsim::levenshtein(city, &wanted))
         };
         // Offsets and abbreviations with similar names are other times: `GMT+2` is not `Etc/GMT+2`, and `PST` is not
         // `EST`.

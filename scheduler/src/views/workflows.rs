@@ -8,7 +8,6 @@ use std::{
 use super::sessions;
 use crate::{
     bounds,
-    edit_distance::edit_distance,
     ids::{Name, Version},
     reply::{Rejected, Status},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, TypedRows},
@@ -153,7 +152,7 @@ fn similar_workflows<R: ReadRows + ?Sized>(rows: &R, wanted: &Name) -> Result<Ve
         names.push(name.as_str().to_owned());
         names.len() < bounds::REGISTRATIONS_PER_SESSION_MAX
     })?;
-    names.sort_by_key(|name| edit_distance(name, wanted.as_str()));
+    names.sort_by_key(|name| strsim::levenshtein(name, wanted.as_str()));
     if names.len() > SIMILAR_NAMES_MAX {
         names.truncate(SIMILAR_NAMES_MAX);
         names.push("…".to_owned());

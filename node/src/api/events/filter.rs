@@ -1,7 +1,5 @@
 //! Selects the events that a reader wants.
 
-use holdfast_scheduler::edit_distance::edit_distance;
-
 use crate::{
     api::{access::Caller, http::response::Problem},
     events::{Change, RunRef},
@@ -105,7 +103,9 @@ pub(super) fn parse_types(text: Option<&str>) -> Result<Vec<String>, Problem> {
         if TYPES.contains(&name) {
             return Ok(name.to_owned());
         }
-        let most_similar = TYPES.iter().min_by_key(|known| edit_distance(known, name));
+        let most_similar = TYPES
+            .iter()
+            .min_by_key(|known| strsim::levenshtein(known, name));
         let most_similar = most_similar.copied().unwrap_or_default();
         let problem = format!("there is no type {name}; did you mean {most_similar}?");
         Err(Problem::field("types", problem))

@@ -1,7 +1,5 @@
 //! Says which field or parameter of a request is invalid, and what to write instead.
 
-use holdfast_scheduler::edit_distance::edit_distance;
-
 use super::response::Problem;
 
 /// What to send instead of a field or a parameter `wait`, which users look for.
@@ -129,10 +127,10 @@ fn unknown_name(unknown: &str, known: &[&str]) -> String {
         let has_word = unknown.len() > 1 && known.contains(unknown);
         // Responses name a run `run_id`, but requests name it `id` or `run`.
         let is_word = unknown.split('_').any(|word| word == **known);
-        has_word || is_word || edit_distance(known, unknown) * 2 < length
+        has_word || is_word || strsim::levenshtein(known, unknown) * 2 < length
     };
     let similar = known.iter().filter(is_similar);
-    match similar.min_by_key(|known| edit_distance(known, unknown)) {
+    match similar.min_by_key(|known| strsim::levenshtein(known, unknown)) {
         Some(similar) => format!("unknown; did you mean {similar}?"),
         None if known.is_empty() => "unknown; no fields are expected here".to_owned(),
         None => format!("unknown; expected {}", known.join(", ")),

@@ -74,7 +74,14 @@ const CORE_CRATES: &[&str] = &["holdfast-scheduler", "holdfast-formats"];
 
 /// The only external crates that the core may use. None of them has clocks, randomness, I/O or
 /// threads.
-const CORE_DEPENDENCIES: &[&str] = &["bytes", "litemap", "sha2", "thiserror", "twox-hash"];
+const CORE_DEPENDENCIES: &[&str] = &[
+    "bytes",
+    "litemap",
+    "sha2",
+    "strsim",
+    "thiserror",
+    "twox-hash",
+];
 
 fn forbidden_dependencies(dependencies: &[Dependency]) -> Vec<String> {
     let our_crates: BTreeSet<&str> = ALLOWED_DEPENDENCIES
