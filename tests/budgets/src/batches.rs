@@ -1,6 +1,6 @@
 //! Records the load of the benchmark `engine`, in which each log entry has the commands of 64 runs.
 
-#[path = "../../../scheduler/benches/fleet/mod.rs"]
+#[path = "../../benches/benches/fleet/mod.rs"]
 #[allow(clippy::unwrap_used, clippy::wildcard_imports, reason = "a benchmark")]
 pub(crate) mod fleet;
 

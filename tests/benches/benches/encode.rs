@@ -8,7 +8,7 @@
     reason = "a benchmark"
 )]
 
-#[path = "../tests/samples/mod.rs"]
+#[path = "../../../codec/tests/samples/mod.rs"]
 mod samples;
 
 use std::hint::black_box;

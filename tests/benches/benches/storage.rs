@@ -2,7 +2,7 @@
 
 #![allow(dead_code, clippy::unwrap_used, reason = "a benchmark")]
 
-#[path = "../tests/support/mod.rs"]
+#[path = "../../../raft/tests/support/mod.rs"]
 mod support;
 
 use std::sync::mpsc::channel;

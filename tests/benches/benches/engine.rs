@@ -4,7 +4,6 @@
 
 #![allow(clippy::unwrap_used, clippy::wildcard_imports, reason = "a benchmark")]
 
-#[path = "../../scheduler/benches/fleet/mod.rs"]
 mod fleet;
 
 use std::sync::mpsc::channel;
