@@ -11,8 +11,12 @@ use serde_json::Value;
 use tokio::time::timeout;
 use tonic::{Request, transport::Endpoint};
 
-use crate::support::{
-    ClusterOptions, CommandOutput, TIMEOUT, TestCluster, holdfast, is_first, record, worker_client,
+use crate::{
+    http_client,
+    support::{
+        ClusterOptions, CommandOutput, TIMEOUT, TestCluster, holdfast, is_first, record,
+        worker_client,
+    },
 };
 
 const JOB: Workflow<u32, u32> = Workflow::new("job");
@@ -264,7 +268,7 @@ async fn without_a_quorum_a_key_shows_the_state_of_the_cluster_and_collects_a_bu
     for id in test.cluster.ids() {
         test.wait_until("the node needs a key", async |test| {
             let url = format!("{}/api/v1/runs", test.endpoints()[usize::from(id) - 1]);
-            let response = reqwest::get(url).await.ok()?;
+            let response = http_client().get(url).send().await.ok()?;
             (response.status() == 401).then_some(())
         })
         .await;
@@ -301,7 +305,7 @@ async fn json_output_of_keys_and_changes_equals_the_response_of_the_http_api() {
     for (line, list) in [("key list", "keys"), ("audit", "records")] {
         let path = line.split(' ').next().unwrap().replace("key", "keys");
         let url = format!("{}/api/v1/{path}", test.endpoints()[0]);
-        let request = reqwest::Client::new().get(url).bearer_auth(&admin);
+        let request = http_client().get(url).bearer_auth(&admin);
         let response = request.send().await.unwrap().text().await.unwrap();
         let response: Value = serde_json::from_str(&response).unwrap();
         let printed = test.call_with(&admin, &format!("{line} -o json")).json();

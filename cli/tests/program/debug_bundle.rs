@@ -5,7 +5,10 @@ use std::{fs::File, io::Read, path::Path};
 use flate2::read::GzDecoder;
 use holdfast::{Cx, Fail, GiveUp, Retry, Status, Step, StepCx, StepError, Worker, Workflow};
 
-use crate::support::{TIMEOUT, TestCluster, worker_client};
+use crate::{
+    http_client,
+    support::{TIMEOUT, TestCluster, worker_client},
+};
 
 /// The input of the run, which its step repeats in an error.
 const PAYLOAD: &str = "card-4111-1111-1111-1111";
@@ -97,7 +100,7 @@ async fn a_bundle_has_logs_settings_and_states_of_all_nodes_that_are_up_and_no_s
     started.await.unwrap();
     test.wait_status("payment-1", Status::Paused).await;
     let runs = format!("{}/api/v1/runs", test.cluster.endpoints()[0]);
-    let request = reqwest::Client::new().get(runs);
+    let request = http_client().get(runs);
     request.bearer_auth(KEY).send().await.unwrap();
     let logging = node_that_named_the_run(&test).await;
 

@@ -9,7 +9,10 @@ use std::{
 
 use holdfast_local::cluster::WITHOUT_DISK_MARKS;
 
-use crate::support::{CommandOutput, DevNode, TIMEOUT, call_args};
+use crate::{
+    http_client,
+    support::{CommandOutput, DevNode, TIMEOUT, call_args},
+};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn dev_without_a_folder_says_first_that_data_is_temporary_and_deletes_it_on_exit() {
@@ -148,7 +151,7 @@ async fn a_node_with_few_open_files_still_responds_with_300_idle_connections_to_
         let connect = |_| std::net::TcpStream::connect(("127.0.0.1", port)).unwrap();
         let idle: Vec<_> = (0..300).map(connect).collect();
         let status = call_args(&["--endpoints", &dev.api(), "cluster", "status"]);
-        let health = reqwest::Client::new().get(format!("http://127.0.0.1:{admin}/livez"));
+        let health = http_client().get(format!("http://127.0.0.1:{admin}/livez"));
         responses.push((status, health.timeout(TIMEOUT).send().await));
         drop(idle);
     }

@@ -8,7 +8,10 @@ use holdfast::{
 use holdfast_local::cluster::Process;
 use serde_json::Value;
 
-use crate::support::{TestCluster, worker_client};
+use crate::{
+    http_client,
+    support::{TestCluster, worker_client},
+};
 
 const ORDER: Workflow<String, String> = Workflow::new("order");
 const PAY: Step<String, String> = Step::new("pay");
@@ -90,7 +93,14 @@ async fn worker_process() {
 
 async fn get(test: &TestCluster, path: &str) -> Value {
     let url = format!("{}/api/v1/{path}", test.endpoints()[0]);
-    let text = reqwest::get(url).await.unwrap().text().await.unwrap();
+    let text = http_client()
+        .get(url)
+        .send()
+        .await
+        .unwrap()
+        .text()
+        .await
+        .unwrap();
     serde_json::from_str(&text).unwrap_or_else(|cause| panic!("{cause}: {text}"))
 }
 

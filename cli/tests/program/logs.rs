@@ -8,7 +8,10 @@ use std::{
 
 use serde_json::Value;
 
-use crate::support::{TIMEOUT, TestCluster, restart_with};
+use crate::{
+    http_client,
+    support::{TIMEOUT, TestCluster, restart_with},
+};
 
 /// How long the nodes are watched after a replica has stopped. They check once a second who leads, and most other
 /// things more often.
@@ -82,7 +85,12 @@ impl Watched {
         let began = Instant::now();
         while began.elapsed() < WATCHED_FOR {
             for endpoint in self.test.cluster.endpoints() {
-                drop(reqwest::get(format!("{endpoint}/api/v1/runs")).await);
+                drop(
+                    http_client()
+                        .get(format!("{endpoint}/api/v1/runs"))
+                        .send()
+                        .await,
+                );
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
@@ -110,7 +118,10 @@ impl Watched {
 }
 
 async fn get(endpoint: &str, path: &str) -> Option<Value> {
-    let response = reqwest::get(format!("{endpoint}/api/v1/{path}")).await;
+    let response = http_client()
+        .get(format!("{endpoint}/api/v1/{path}"))
+        .send()
+        .await;
     let body = response.ok()?.text().await.ok()?;
     serde_json::from_str(&body).ok()
 }

@@ -46,3 +46,10 @@ mod tls;
 mod traces;
 mod verbs;
 mod versions;
+
+/// `reqwest` has no TLS settings of its own, because it is built without a crypto library.
+fn http_client() -> reqwest::Client {
+    let tls = holdfast_proto::tls::without_roots();
+    let builder = reqwest::Client::builder().tls_backend_preconfigured(tls);
+    builder.build().unwrap()
+}

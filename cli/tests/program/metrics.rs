@@ -14,8 +14,11 @@ use holdfast_local::cluster::{Process, ProcessSpec, free_port};
 use holdfast_node::metrics::catalogue::SECTIONS;
 use serde_json::Value;
 
-use crate::support::{
-    ClusterOptions, STEADY_LEADERS, TIMEOUT, TestCluster, root, worker_client, worker_kind,
+use crate::{
+    http_client,
+    support::{
+        ClusterOptions, STEADY_LEADERS, TIMEOUT, TestCluster, root, worker_client, worker_kind,
+    },
 };
 
 const ORDER: Workflow<u32, u32> = Workflow::new("order");
@@ -245,7 +248,14 @@ async fn let_a_schedule_and_a_workflow_fail(test: &TestCluster) {
             &[("holdfast_workflow_failures_in_a_row", "\"order\"", count)],
         )
         .await;
-        let overview = reqwest::get(&api).await.unwrap().text().await.unwrap();
+        let overview = http_client()
+            .get(&api)
+            .send()
+            .await
+            .unwrap()
+            .text()
+            .await
+            .unwrap();
         assert_eq!(
             overview.contains(r#""failing_workflows":{"order":3}"#),
             is_failing,
@@ -265,7 +275,10 @@ async fn let_a_schedule_and_a_workflow_fail(test: &TestCluster) {
 async fn use_http_api(test: &TestCluster) {
     let api = &test.cluster.endpoints()[0];
     for path in ["events", "runs"] {
-        let response = reqwest::get(format!("{api}/api/v1/{path}")).await;
+        let response = http_client()
+            .get(format!("{api}/api/v1/{path}"))
+            .send()
+            .await;
         assert!(response.unwrap().status().is_success(), "{path}");
     }
 }
@@ -541,7 +554,7 @@ impl Prometheus {
     /// The response of its API; `None` while it does not respond.
     async fn get(&self, path: &str, query: &[(&str, &str)]) -> Option<Value> {
         let url = reqwest::Url::parse_with_params(&format!("{}/{path}", self.url), query);
-        let response = reqwest::get(url.unwrap()).await.ok()?;
+        let response = http_client().get(url.unwrap()).send().await.ok()?;
         response.json().await.ok()
     }
 }

@@ -3,7 +3,10 @@
 use holdfast::{Cx, Fail, Worker, Workflow, wire};
 use serde_json::{Value, json};
 
-use crate::support::{ClusterOptions, TestCluster, worker_client};
+use crate::{
+    http_client,
+    support::{ClusterOptions, TestCluster, worker_client},
+};
 
 const JOB: Workflow<u32, u32> = Workflow::new("job");
 
@@ -55,9 +58,7 @@ async fn generated_ids_fit_their_serial_key(test: &TestCluster) {
     );
     let body = json!({ "workflow": "job", "input": 8, "serial_key": "ada" });
     for status in [201, 200] {
-        let request = reqwest::Client::new()
-            .post(&url)
-            .header("idempotency-key", "k1");
+        let request = http_client().post(&url).header("idempotency-key", "k1");
         let response = request.json(&body).send().await.unwrap();
         assert_eq!(response.status(), status);
         assert_eq!(response.json::<Value>().await.unwrap()["id"], "ada~k1");

@@ -17,7 +17,10 @@ use serde::Deserialize;
 use serde_json::{Value, value::RawValue};
 use tokio::runtime::Runtime;
 
-use crate::support::{ClusterOptions, TIMEOUT, TestCluster, worker_client};
+use crate::{
+    http_client,
+    support::{ClusterOptions, TIMEOUT, TestCluster, worker_client},
+};
 
 const SEED: u64 = 4711;
 /// The number of cases for each property. The first one executes several commands for each case.
@@ -133,7 +136,14 @@ async fn arrives_unchanged(test: &TestCluster, id: &str, sender: Sender, text: &
     assert_eq!(result.unwrap(), text, "the result in the client");
 
     let url = format!("{}/api/v1/runs/{id}?input=true", test.endpoints()[0]);
-    let http = reqwest::get(url).await.unwrap().text().await.unwrap();
+    let http = http_client()
+        .get(url)
+        .send()
+        .await
+        .unwrap()
+        .text()
+        .await
+        .unwrap();
     let show = test.call_args(&["run", "show", id, "--payloads", "-o", "json"]);
     let show = &show.exits_with(0, &[]).stdout;
     for (interface, body) in [("HTTP", &http), ("run show", show)] {
@@ -190,7 +200,7 @@ async fn post(test: &TestCluster, id: &str, input: &str) -> (u16, Value) {
 }
 
 async fn post_to(test: &TestCluster, path: &str, body: String) -> (u16, Value) {
-    let request = reqwest::Client::new()
+    let request = http_client()
         .post(format!("{}/api/v1/{path}", test.endpoints()[0]))
         .header("content-type", "application/json")
         .body(body);

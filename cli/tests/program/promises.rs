@@ -8,7 +8,7 @@ use std::{
 use holdfast_local::cluster::{Process, ProcessSpec};
 use serde_json::{Value, json};
 
-use crate::support::RAFT_TIMES;
+use crate::{http_client, support::RAFT_TIMES};
 
 /// Runs the demo on its own ports and in its own folder.
 fn demo(port_base: u16, args: &[&str]) -> Output {
@@ -78,7 +78,7 @@ async fn wait_for<T>(what: &str, ask: impl AsyncFn() -> Option<T>) -> T {
 
 /// Returns the status of the response.
 async fn play(api: &str, action: &str) -> u16 {
-    let request = reqwest::Client::new().post(format!("{api}/api/v1/demo/show"));
+    let request = http_client().post(format!("{api}/api/v1/demo/show"));
     let request = request.header("content-type", "application/json");
     let response = request.body(json!({ "action": action }).to_string()).send();
     response.await.unwrap().status().as_u16()
@@ -87,7 +87,11 @@ async fn play(api: &str, action: &str) -> u16 {
 /// The state of the show, once no action is in progress and `is_wanted` accepts it.
 async fn show_when(api: &str, is_wanted: impl Fn(&Value) -> bool) -> Value {
     let show = wait_for("the show", async || {
-        let response = reqwest::get(format!("{api}/api/v1/demo/show")).await.ok()?;
+        let response = http_client()
+            .get(format!("{api}/api/v1/demo/show"))
+            .send()
+            .await
+            .ok()?;
         let show: Value = serde_json::from_str(&response.text().await.ok()?).ok()?;
         assert_eq!(show["problem"], Value::Null);
         (show["busy"] == false && is_wanted(&show)).then_some(show)

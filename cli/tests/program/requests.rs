@@ -7,6 +7,7 @@ use holdfast_local::cluster::Process;
 use serde_json::{Value, json};
 
 use crate::{
+    http_client,
     support::{CommandOutput, TestCluster, worker_client},
     terminal::TerminalCommand,
 };
@@ -207,7 +208,14 @@ async fn the_journal_the_tree_and_the_export_of_a_run_have_its_requests() {
         .exits_with(0, &shown);
 
     let url = format!("{}/api/v1/runs/cart-7/replies/first", test.endpoints()[0]);
-    let response = reqwest::get(url).await.unwrap().text().await.unwrap();
+    let response = http_client()
+        .get(url)
+        .send()
+        .await
+        .unwrap()
+        .text()
+        .await
+        .unwrap();
     let resource = test.call("run reply cart-7 first -o json").json();
     assert_eq!(resource, serde_json::from_str::<Value>(&response).unwrap());
     assert_eq!(resource["reply"], 12);

@@ -8,7 +8,10 @@ use holdfast::{
 use holdfast_local::cluster::Process;
 use serde_json::{Value, json};
 
-use crate::support::{TestCluster, is_first, record, worker_client, worker_kind};
+use crate::{
+    http_client,
+    support::{TestCluster, is_first, record, worker_client, worker_kind},
+};
 
 const ACCOUNT: Entity<u64> = Entity::new("account");
 /// Wires an amount, which the worker `fee` raises by 1. With the worker `bug`, the handler fails afterwards.
@@ -169,7 +172,14 @@ async fn a_person_compares_both_inputs_and_says_whether_a_call_is_new() {
     );
 
     let url = format!("{}/api/v1/runs/eve", test.endpoints()[0]);
-    let run: Value = reqwest::get(&url).await.unwrap().json().await.unwrap();
+    let run: Value = http_client()
+        .get(&url)
+        .send()
+        .await
+        .unwrap()
+        .json()
+        .await
+        .unwrap();
     let leftover = json!({
         "number": 1, "operation": "step wire", "state": "done", "inheritance": "result", "input": CENTS,
     });
@@ -181,7 +191,7 @@ async fn a_person_compares_both_inputs_and_says_whether_a_call_is_new() {
         .exits_with(8, &["cannot repeat leftover 2"]);
     test.call("run resume ada --same-as 1").exits_with(0, &[]);
     test.call("run resume bob --as-new").exits_with(0, &[]);
-    let resume = reqwest::Client::new().post(format!("{url}/resume"));
+    let resume = http_client().post(format!("{url}/resume"));
     let resumed = resume.json(&json!({ "same_as": 1 })).send().await.unwrap();
     assert_eq!(resumed.status(), 200);
     for (id, wires) in [("ada", 1), ("bob", 2), ("eve", 1)] {

@@ -7,6 +7,7 @@ use holdfast_local::cluster::Process;
 use serde_json::{Value, json};
 
 use crate::{
+    http_client,
     support::{
         CommandOutput, TIMEOUT, TestCluster, record, wait_for_mark, worker_client, worker_name,
     },
@@ -191,7 +192,13 @@ async fn the_streams_of_a_run_are_listed_shown_exported_and_read_with_a_token() 
     let read = async |stream: &str| {
         let api = &test.endpoints()[0];
         let url = format!("{api}/api/v1/runs/chat-7/streams/{stream}?token={token}");
-        reqwest::get(url).await.unwrap().status().is_success()
+        http_client()
+            .get(url)
+            .send()
+            .await
+            .unwrap()
+            .status()
+            .is_success()
     };
     assert_eq!([read("events").await, read("tokens").await], [true, false]);
 }

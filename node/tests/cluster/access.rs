@@ -27,6 +27,7 @@ use tonic::{Code, Request};
 use crate::{
     codes,
     harness::{Cluster, PATIENCE, start},
+    http_client,
 };
 
 /// Every node refuses a revoked key after this time.
@@ -118,12 +119,12 @@ fn url(cluster: &Cluster, node: usize, path: &str) -> String {
 }
 
 async fn http_get(cluster: &Cluster, node: usize, path: &str, token: &str) -> Response {
-    let request = reqwest::Client::new().get(url(cluster, node, path));
+    let request = http_client().get(url(cluster, node, path));
     request.bearer_auth(token).send().await.unwrap()
 }
 
 async fn http_post(cluster: &Cluster, path: &str, token: &str, body: &Value) -> Response {
-    let request = reqwest::Client::new().post(url(cluster, 0, path));
+    let request = http_client().post(url(cluster, 0, path));
     let request = request.bearer_auth(token).json(body);
     request.send().await.unwrap()
 }
@@ -198,7 +199,7 @@ async fn create_over_http(
 ) -> (u16, Value) {
     let began = Instant::now();
     loop {
-        let request = reqwest::Client::new().post(url(cluster, node, "/keys"));
+        let request = http_client().post(url(cluster, node, "/keys"));
         let response = request.bearer_auth(token).json(body).send().await.unwrap();
         let status = response.status().as_u16();
         if status != 503 || began.elapsed() > PATIENCE {
@@ -333,7 +334,7 @@ async fn every_node_knows_when_a_key_was_last_used_at_another_one() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stream_that_claims_to_be_of_a_node_ends_with_the_first_key_like_others() {
     let cluster = Cluster::formed(1).await;
-    let request = reqwest::Client::new().get(url(&cluster, 2, "/events"));
+    let request = http_client().get(url(&cluster, 2, "/events"));
     let request = request.header("holdfast-forwarded", "1");
     let mut events = request.send().await.unwrap();
     assert!(events.chunk().await.unwrap().is_some());

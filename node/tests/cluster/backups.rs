@@ -16,6 +16,7 @@ use holdfast_proto::v1::{self, backups_client::BackupsClient};
 use crate::{
     codes,
     harness::{Cluster, PATIENCE},
+    http_client,
     s3::{KEY, ObjectLock, Quirks, S3},
 };
 
@@ -189,7 +190,7 @@ async fn the_backups_in_the_place_of_the_cluster_are_listed_over_http() {
     let cluster = cluster_with(&settings(&s3)).await;
     let url = format!("http://{}/api/v1/backups", cluster.nodes[0].node().api());
     let list = async || -> serde_json::Value {
-        let response = reqwest::get(&url).await.unwrap();
+        let response = http_client().get(&url).send().await.unwrap();
         response.error_for_status().unwrap().json().await.unwrap()
     };
     back_up(&cluster, "first").await.unwrap();

@@ -3,7 +3,10 @@
 use holdfast_proto::v1::{self, from_worker::Message as From, outcome, to_worker::Message as To};
 use holdfast_scheduler::ids::RunId;
 
-use crate::harness::{Cluster, advance, intent};
+use crate::{
+    harness::{Cluster, advance, intent},
+    http_client,
+};
 
 fn partition_of(run: &str) -> u32 {
     RunId::new(run).unwrap().partition(2).0
@@ -88,7 +91,14 @@ async fn a_child_of_a_misspelled_workflow_counts_as_an_open_run_without_a_worker
     };
     worker.advance(advance).await;
     let url = format!("http://{}/api/v1/overview", cluster.nodes[0].node().api());
-    let overview: serde_json::Value = reqwest::get(url).await.unwrap().json().await.unwrap();
+    let overview: serde_json::Value = http_client()
+        .get(url)
+        .send()
+        .await
+        .unwrap()
+        .json()
+        .await
+        .unwrap();
     let missing = serde_json::json!([{ "name": "orderr", "open_runs": "1", "nearest": "order" }]);
     assert_eq!(overview["missing_workflows"], missing);
     let mut admin = cluster.admin(0);

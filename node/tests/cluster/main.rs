@@ -72,3 +72,10 @@ fn short_leases(overrides: Overrides) -> Overrides {
         .set("lease.beat", "100ms")
         .set("lease.term", "2500ms")
 }
+
+/// `reqwest` has no TLS settings of its own, because it is built without a crypto library.
+fn http_client() -> reqwest::Client {
+    let tls = holdfast_proto::tls::without_roots();
+    let builder = reqwest::Client::builder().tls_backend_preconfigured(tls);
+    builder.build().unwrap()
+}

@@ -6,7 +6,7 @@ use tonic::Code;
 
 use crate::{
     harness::{Cluster, get, hello, start},
-    long_leases,
+    http_client, long_leases,
 };
 
 const HOUR_MS: u64 = 3_600_000;
@@ -112,7 +112,7 @@ async fn starts_with_a_rule_work_through_a_follower() {
     let api = Follower {
         cluster,
         node,
-        http: reqwest::Client::new(),
+        http: http_client(),
     };
 
     a_merged_start_waits_for_the_run_that_has_taken_it(&api, &mut worker).await;

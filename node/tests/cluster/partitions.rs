@@ -10,7 +10,7 @@ use tonic::{Code, Response, Status};
 
 use crate::{
     harness::{Cluster, PATIENCE, Worker, advance, get, hello, intent, start},
-    long_leases,
+    http_client, long_leases,
     overlaps::event,
 };
 
@@ -104,7 +104,10 @@ async fn the_runs_that_have_ended_in_all_partitions_are_counted_by_status_even_i
     cluster.runs(0).delete(change("order-0")).await.unwrap();
     let api = cluster.nodes[1].node().api();
     for (last, interval) in [("hour", 60), ("day", 1_800)] {
-        let response = reqwest::get(format!("http://{api}/api/v1/run-history?last={last}")).await;
+        let response = http_client()
+            .get(format!("http://{api}/api/v1/run-history?last={last}"))
+            .send()
+            .await;
         let history: serde_json::Value = response.unwrap().json().await.unwrap();
         assert_eq!(history["interval_seconds"], interval, "{history}");
         let sum = |status: &str| -> u64 {

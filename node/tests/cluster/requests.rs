@@ -18,7 +18,7 @@ use crate::{
         function::{Function, hello_for, receive, reply},
         http_get, start,
     },
-    long_leases,
+    http_client, long_leases,
 };
 
 /// Calls one node.
@@ -357,7 +357,7 @@ async fn a_caller_gets_its_reply_although_the_leader_dies_after_the_function_has
     let address = cluster.nodes[follower].node().api();
     // It has no key, so it could not repeat the call itself.
     let over_http =
-        reqwest::Client::new().post(format!("http://{address}/api/v1/runs/order-1/requests/add"));
+        http_client().post(format!("http://{address}/api/v1/runs/order-1/requests/add"));
     let over_http = tokio::spawn(over_http.header("prefer", "wait=30").send());
     function.drive = worker.drive().await;
     let mut outcomes = function.drive.rows.iter().flat_map(|row| &row.outcomes);

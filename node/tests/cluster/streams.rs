@@ -18,7 +18,7 @@ use crate::{
         function::{Function, emit, hello_for, receive, returns},
         start, wait_until,
     },
-    long_leases,
+    http_client, long_leases,
 };
 
 type Page = Result<v1::ReadStreamReply, Status>;
@@ -370,7 +370,7 @@ async fn a_killed_leader_causes_no_gap_no_repeat_and_no_early_end_and_a_lone_nod
     assert_eq!(refused.unwrap_err().code(), Code::Unavailable);
     // A browser would give up at the status 503.
     let address = cluster.nodes[lone].node().api();
-    let events = reqwest::Client::new().get(format!(
+    let events = http_client().get(format!(
         "http://{address}/api/v1/runs/silent/streams/tokens?live=sse"
     ));
     let events = events

@@ -4,15 +4,23 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::Bank;
+use crate::http_client;
 
 pub(super) async fn send(method: Method, url: &str, body: Value) -> (u16, Value) {
-    let request = reqwest::Client::new().request(method, url).json(&body);
+    let request = http_client().request(method, url).json(&body);
     let response = request.send().await.unwrap();
     (response.status().as_u16(), response.json().await.unwrap())
 }
 
 pub(super) async fn get(url: &str) -> Value {
-    reqwest::get(url).await.unwrap().json().await.unwrap()
+    http_client()
+        .get(url)
+        .send()
+        .await
+        .unwrap()
+        .json()
+        .await
+        .unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -5,7 +5,10 @@ use reqwest::Method;
 use serde_json::json;
 
 use super::cluster_with_worker;
-use crate::support::{TestCluster, call_args};
+use crate::{
+    http_client,
+    support::{TestCluster, call_args},
+};
 
 #[test]
 fn a_plain_number_in_an_option_is_refused_with_the_forms_that_it_may_mean() {
@@ -45,7 +48,7 @@ async fn a_plain_number_over_http_is_refused() {
         (Method::PUT, every, json!({ "value": 7200 })),
     ] {
         let url = format!("http://{address}/api/v1{path}");
-        let request = reqwest::Client::new().request(method, url).json(&body);
+        let request = http_client().request(method, url).json(&body);
         let response = request.send().await.unwrap();
         let (status, text) = (response.status(), response.text().await.unwrap());
         assert!(

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use super::cluster_with_worker;
 use crate::{
     conformance::python,
+    http_client,
     support::{CommandOutput, TestCluster, holdfast},
 };
 
@@ -62,10 +63,7 @@ fn samples<S: Strategy>(strategy: S, count: usize) -> Vec<S::Value> {
 
 async fn http(test: &TestCluster, path: &str, body: Option<Value>) -> Value {
     let address = address::without_scheme(&test.endpoints()[0]).to_owned();
-    let (client, url) = (
-        reqwest::Client::new(),
-        format!("http://{address}/api/v1{path}"),
-    );
+    let (client, url) = (http_client(), format!("http://{address}/api/v1{path}"));
     let request = match body {
         Some(body) => client.post(url).json(&body),
         None => client.get(url),

@@ -6,7 +6,7 @@ use holdfast_proto::{
     api_key::ApiKey,
     v1::{self, streams_client::StreamsClient},
 };
-use reqwest::{Client, Method, Response};
+use reqwest::{Method, Response};
 use serde_json::{Value, json};
 
 use super::{
@@ -18,7 +18,7 @@ use crate::{
         cart::{Carts, new_cart},
         function::hello_for,
     },
-    long_leases,
+    http_client, long_leases,
     streams::next_page,
 };
 
@@ -27,7 +27,7 @@ const ALLOWS_ORIGIN: &str = "access-control-allow-origin";
 
 /// Sends a request as a page of a shop does.
 async fn from_page(cluster: &Cluster, method: Method, path: &str) -> Response {
-    let request = Client::new().request(method, url(cluster, 2, path));
+    let request = http_client().request(method, url(cluster, 2, path));
     request
         .header("origin", "https://shop.example")
         .send()
@@ -36,7 +36,7 @@ async fn from_page(cluster: &Cluster, method: Method, path: &str) -> Response {
 }
 
 async fn send(cluster: &Cluster, node: usize, path: &str, key: &ApiKey, body: Value) -> Response {
-    let request = Client::new().post(url(cluster, node, path)).json(&body);
+    let request = http_client().post(url(cluster, node, path)).json(&body);
     let id = path.rsplit('/').next().unwrap();
     let request = request
         .header("idempotency-key", id)
@@ -106,7 +106,7 @@ async fn requests_and_streams_need_a_key_or_a_token_that_is_meant_for_them() {
 }
 
 async fn a_cluster_without_keys_has_no_tokens(cluster: &Cluster) {
-    let asked = Client::new().post(url(cluster, 0, &format!("{STREAM}/token")));
+    let asked = http_client().post(url(cluster, 0, &format!("{STREAM}/token")));
     assert_eq!(
         problem(asked.send().await.unwrap()).await,
         (403, "HF4002".to_owned())
@@ -117,7 +117,7 @@ async fn a_cluster_without_keys_has_no_tokens(cluster: &Cluster) {
 
 async fn a_key_for_another_workflow_gets_nothing(cluster: &Cluster, node: usize, other: &ApiKey) {
     let start = |workflow| json!({ "input": "tea", "start": { "workflow": workflow, "if_ended": "new_generation" } });
-    let withdrawal = Client::new().delete(url(cluster, node, "/runs/cart-7/replies/add"));
+    let withdrawal = http_client().delete(url(cluster, node, "/runs/cart-7/replies/add"));
     for refused in [
         send(
             cluster,
@@ -175,7 +175,7 @@ async fn an_explanation_from_the_leader_names_no_run_of_another_team(
         "/runs/cart-9/requests/add",
     );
     for (key, is_named) in [(shop, false), (admin, true)] {
-        let request = Client::new()
+        let request = http_client()
             .post(&path)
             .json(&body)
             .bearer_auth(key.text());
@@ -188,7 +188,7 @@ async fn an_explanation_from_the_leader_names_no_run_of_another_team(
 async fn a_viewer_sends_nothing_and_sees_no_payloads(cluster: &Cluster, viewer: &ApiKey) {
     let get = async |path: &str| http_get(cluster, 0, path, viewer.text()).await;
     let sent = send(cluster, 0, "/runs/cart-7/requests/add", viewer, json!({})).await;
-    let withdrawal = Client::new().delete(url(cluster, 0, "/runs/cart-7/replies/add"));
+    let withdrawal = http_client().delete(url(cluster, 0, "/runs/cart-7/replies/add"));
     let withdrawn = withdrawal.bearer_auth(viewer.text()).send().await.unwrap();
     for refused in [
         sent,
@@ -235,7 +235,7 @@ async fn a_viewer_follows_without_payloads_until_its_key_is_revoked(
     let mut streams = StreamsClient::new(cluster.channel(0));
     let pages = streams.follow(with_key(Some(viewer), request)).await;
     let mut pages = pages.unwrap().into_inner();
-    let add = Client::new().post(url(cluster, 0, "/runs/cart-7/requests/add"));
+    let add = http_client().post(url(cluster, 0, "/runs/cart-7/requests/add"));
     let add = add
         .json(&json!({ "input": "milk" }))
         .bearer_auth(admin.text());
@@ -343,6 +343,6 @@ async fn a_token_is_no_key_for_other_routes() {
         assert!(!refused.headers().contains_key(ALLOWS_ORIGIN), "{path}");
         assert_eq!(problem(refused).await, (401, "HF4001".to_owned()), "{path}");
     }
-    let another = Client::new().post(url(&cluster, 0, &format!("{STREAM}/token?token={token}")));
+    let another = http_client().post(url(&cluster, 0, &format!("{STREAM}/token?token={token}")));
     assert_eq!(another.send().await.unwrap().status(), 401);
 }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{
     create, http_get, http_post, key, new_key, problem, protect, revoke, url, wait_for_refusal,
 };
-use crate::harness::Cluster;
+use crate::{harness::Cluster, http_client};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_session_of_the_console_is_valid_at_every_node_and_its_cookie_only_restores_it() {
@@ -23,7 +23,7 @@ async fn a_session_of_the_console_is_valid_at_every_node_and_its_cookie_only_res
     assert_eq!(runs.status(), 200);
 
     let with_cookie = async |path: &str| {
-        let request = reqwest::Client::new().get(url(&cluster, 0, path));
+        let request = http_client().get(url(&cluster, 0, path));
         request.header("cookie", &cookie).send().await.unwrap()
     };
     let refused = problem(with_cookie("/runs").await).await;

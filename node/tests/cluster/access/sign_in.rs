@@ -14,7 +14,7 @@ use self::{
     provider::{CONSOLE, Signing, new_key},
 };
 use super::{unix_ms, url};
-use crate::harness::wait_until;
+use crate::{harness::wait_until, http_client};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_person_returns_to_the_page_that_they_came_from_and_never_to_another_site() {
@@ -132,7 +132,7 @@ async fn a_second_tab_gets_the_session_of_the_first_one_but_a_cache_may_not_keep
 async fn cookies_are_removed_behind_a_proxy_that_passes_on_neither_its_host_nor_its_prefix() {
     let company = Company::without_keys(|node| node).await;
     let failure = cookies(&company.begin("").await);
-    let (proxy, url) = (reqwest::Client::new(), url(&company.cluster, 0, "/session"));
+    let (proxy, url) = (http_client(), url(&company.cluster, 0, "/session"));
     for (request, removal) in [
         (proxy.get(&url), "holdfast_failure=; Path=/holdfast/;"),
         (proxy.delete(&url), "holdfast_session=; Path=/holdfast/;"),
@@ -304,7 +304,7 @@ async fn a_location_has_the_prefix_of_the_proxy_only_for_clients_of_the_proxy() 
         ("x-forwarded-prefix", "/tools/hf/", "/tools/hf"),
         ("x-forwarded-prefix", "//other.example", ""),
     ] {
-        let start = reqwest::Client::new().post(url(&company.cluster, 0, "/runs"));
+        let start = http_client().post(url(&company.cluster, 0, "/runs"));
         let start = start.json(&json!({ "workflow": "order", "id": "order-1" }));
         let started = send(start.header(name, value)).await;
         assert_eq!(

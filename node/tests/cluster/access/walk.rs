@@ -20,7 +20,10 @@ use tonic::{
 };
 
 use super::with_key;
-use crate::harness::{Cluster, PATIENCE};
+use crate::{
+    harness::{Cluster, PATIENCE},
+    http_client,
+};
 
 /// A stream that stays open has said everything when it is silent for this time.
 const SILENCE: Duration = Duration::from_millis(300);
@@ -76,7 +79,7 @@ impl Answer {
 pub async fn walk(cluster: &Cluster, key: &ApiKey, targets: &[Target]) -> Vec<Answer> {
     let node = cluster.leader(1).await;
     let base = format!("http://{}", cluster.nodes[node].node().api());
-    let http = reqwest::Client::new();
+    let http = http_client();
     let document = http.get(format!("{base}/api/openapi.json")).send().await;
     let document: Value = document.unwrap().json().await.unwrap();
     let descriptors = FileDescriptorSet::decode(holdfast_proto::DESCRIPTORS).unwrap();

@@ -22,7 +22,11 @@ pub(super) async fn every_node_serves_the_api_documentation_and_the_console(api:
 }
 
 pub(super) async fn a_proxy_can_serve_the_api_documentation_below_a_prefix(api: &TestApi) {
-    let client = Client::builder().redirect(Policy::none()).build().unwrap();
+    let client = Client::builder()
+        .tls_backend_preconfigured(holdfast_proto::tls::without_roots())
+        .redirect(Policy::none())
+        .build()
+        .unwrap();
     let read = async |path: &str| client.get(api.url(0, path)).send().await.unwrap();
     let moved = read("/api/docs").await;
     assert_eq!(moved.headers()["location"], "docs/");

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use reqwest::{Client, Response, StatusCode};
+use reqwest::{Response, StatusCode};
 use serde_json::Value;
 
 use super::{
     TestApi,
     harness::{Cluster, PATIENCE},
 };
+use crate::http_client;
 
 /// Reads an event stream.
 struct Events {
@@ -167,7 +168,7 @@ async fn start_until_accepted(api: &TestApi, node: usize, id: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_stream_tells_proxies_not_to_hold_events_back() {
-    let (cluster, http) = (Cluster::formed(1).await, Client::new());
+    let (cluster, http) = (Cluster::formed(1).await, http_client());
     let api = TestApi { cluster, http };
     let events = Events::open(&api, 0, "", None).await;
     let headers = events.response.headers();

@@ -4,13 +4,16 @@ use holdfast_proto::{error_texts::ErrorTexts, v1};
 use holdfast_scheduler::values::cause::first_quote;
 
 use super::*;
-use crate::harness::{advance, attempt_outcome, charge};
+use crate::{
+    harness::{advance, attempt_outcome, charge},
+    http_client,
+};
 
 /// A cluster in which the step `charge` of two runs has failed, and is retried in an hour. A third run is cancelled.
 async fn api_with_an_outage() -> (TestApi, Worker) {
     let cluster = Cluster::formed(1).await;
     let mut worker = cluster.worker(1).await;
-    let http = Client::new();
+    let http = http_client();
     let api = TestApi { cluster, http };
     for id in ["Order-1", "Order-2"] {
         api.start(0, id).await.has_status(201);

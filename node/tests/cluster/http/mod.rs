@@ -19,7 +19,10 @@ use std::time::Duration;
 use reqwest::{Client, Method, RequestBuilder, StatusCode};
 use serde_json::{Value, json};
 
-use crate::harness::{self, Cluster, Worker, cart::Carts, hello};
+use crate::{
+    harness::{self, Cluster, Worker, cart::Carts, hello},
+    http_client,
+};
 
 /// A cluster with a worker, and a client for its HTTP API.
 struct TestApi {
@@ -159,7 +162,7 @@ async fn the_http_api_keeps_its_promises() {
     let cluster = Cluster::formed(1).await;
     let nodes = [0, 1, 2].map(|node| cluster.channel(node));
     let working = tokio::spawn(worker::work(cluster.worker(1).await, nodes));
-    let http = Client::new();
+    let http = http_client();
     let mut api = TestApi { cluster, http };
     check! { api:
         runs::a_repeated_start_returns_the_same_run

@@ -11,6 +11,7 @@ use holdfast_local::proxy::{Link, Proxy};
 
 use super::{Access, PAYMENT, Shop};
 use crate::{
+    http_client,
     support::{ClusterOptions, TestCluster},
     traces::Collector,
 };
@@ -131,7 +132,7 @@ async fn the_status_warns_while_the_folder_of_the_backups_hangs() {
 }
 
 async fn wait_for_warning_at_all_nodes(shop: &Shop, is_shown: bool) {
-    let http = reqwest::Client::new();
+    let http = http_client();
     for endpoint in shop.test.endpoints() {
         let poll = async |_: &TestCluster| {
             let request = http.get(format!("{endpoint}/api/v1/cluster"));

@@ -73,6 +73,7 @@ impl Company {
 
     pub fn request(&self, node: usize, method: &str, path: &str) -> RequestBuilder {
         let client = reqwest::Client::builder()
+            .tls_backend_preconfigured(holdfast_proto::tls::without_roots())
             .redirect(Policy::none())
             .no_proxy();
         let url = format!("http://{}{path}", self.cluster.nodes[node].node().api());
