@@ -114,27 +114,25 @@ fn error_of(story: &Story, id: &RunId) -> RunError {
 
 #[test]
 fn a_run_is_retrying_from_the_failure_of_a_step_until_its_success() {
-    for level in [levels::RELEASE_0_1_1, levels::NEWEST] {
-        let mut story = Story::with_level(level);
-        story.worker("w1");
-        story.start("healthy");
-        let id = retrying(&mut story, "order-1", "503");
-        assert_eq!(listed(&story, &only_retrying()), "order-1");
-        story.wait(100).fire_timers();
-        let worker = story.worker("w2");
-        let mut driver = story.drive(&id, worker);
-        story.advance(&mut driver, vec![], vec![]);
-        assert!(story.live_run(&id).has_leased_step());
-        assert_eq!(
-            listed(&story, &only_retrying()),
-            "order-1",
-            "in its next attempt"
-        );
-        let done = driver.done(0);
-        story.advance(&mut driver, vec![done], vec![sleep(1_000)]);
-        assert_eq!(listed(&story, &only_retrying()), "");
-        assert!(causes(&story, &Reader::default()).is_empty());
-    }
+    let mut story = Story::new();
+    story.worker("w1");
+    story.start("healthy");
+    let id = retrying(&mut story, "order-1", "503");
+    assert_eq!(listed(&story, &only_retrying()), "order-1");
+    story.wait(100).fire_timers();
+    let worker = story.worker("w2");
+    let mut driver = story.drive(&id, worker);
+    story.advance(&mut driver, vec![], vec![]);
+    assert!(story.live_run(&id).has_leased_step());
+    assert_eq!(
+        listed(&story, &only_retrying()),
+        "order-1",
+        "in its next attempt"
+    );
+    let done = driver.done(0);
+    story.advance(&mut driver, vec![done], vec![sleep(1_000)]);
+    assert_eq!(listed(&story, &only_retrying()), "");
+    assert!(causes(&story, &Reader::default()).is_empty());
 }
 
 #[test]
@@ -155,7 +153,7 @@ fn a_run_that_is_paused_or_polls_is_not_retrying() {
 }
 
 #[test]
-fn a_healthy_run_and_a_cluster_with_older_nodes_store_nothing_about_failures() {
+fn a_healthy_run_and_the_log_of_an_old_level_store_nothing_about_failures() {
     let stores_failures = |story: &Story| {
         story.rows.iter().any(|(key, row)| match row {
             Row::Run(run) => {

@@ -60,15 +60,17 @@ fn the_reports_of_partitions_are_added_up_with_the_newest_error_as_example() {
 
 #[test]
 fn a_report_says_that_there_are_more_runs_than_it_has_checked() {
-    // Without the index of retrying runs, any open run may have an error.
-    let mut story = Story::with_level(holdfast_scheduler::levels::RELEASE_0_1_1);
+    let mut story = Story::new();
     story.worker("w1");
-    let starts = (0..1_001).map(|number| start(&format!("order-{number}"), "1"));
-    let starts = starts.map(|start| Command::Client(ClientCommand::Start(start)));
-    story.apply_commands(story.epoch, starts.collect());
+    let commands = (0..5_001).flat_map(|number| {
+        let id = format!("order-{number}");
+        let pause = RunAction::Pause.command(story.change(&run_id(&id), "pause"));
+        [ClientCommand::Start(start(&id, "1")), pause].map(Command::Client)
+    });
+    story.apply_commands(story.epoch, commands.collect());
     let mut all = ErrorReport::default();
     all.merge(ErrorReport::read(&story.rows, &Filter::default()).unwrap());
-    assert_eq!((all.checked_runs, all.has_more), (1_000, true));
+    assert_eq!((all.checked_runs, all.has_more), (5_000, true));
 }
 
 #[test]
