@@ -119,7 +119,7 @@ struct Layout {
         hide_short_help = true
     )]
     date_order: Option<DateOrder>,
-    /// Encoding of a file without a byte order mark, e.g. windows-1252 [default: utf-8]
+    /// Encoding of a file that is not UTF-8 and has no byte order mark, e.g. windows-1252
     #[arg(long, value_name = "NAME", value_parser = encoding::by_name, hide_short_help = true)]
     encoding: Option<&'static Encoding>,
 }
