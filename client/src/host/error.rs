@@ -108,7 +108,7 @@ impl CallError {
         }
     }
 
-    fn with_code(self, code: &str) -> Self {
+    pub(super) fn with_code(self, code: &str) -> Self {
         let code = code.into();
         Self { code, ..self }
     }

@@ -97,7 +97,8 @@ impl<F: AsyncFn(Cx) -> Result<(), Fail> + Copy + Send + Sync + 'static> Code for
 impl Shop {
     /// The run `order` executes the first function until the deploy, and then the second. It ends after its approval.
     async fn open(before: impl Code, after: impl Code) -> Self {
-        let ((cluster, stage), world) = (Stage::create(None), Arc::<World>::default());
+        let cluster = TestCluster::new();
+        let (stage, world) = (Stage::of(&cluster), Arc::<World>::default());
         let (client, seen) = (cluster.client(), Arc::clone(&world));
         let is_deployed = move || seen.is_deployed.load(Ordering::Relaxed);
         let order = move |cx: Cx, _| {

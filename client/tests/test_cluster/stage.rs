@@ -2,7 +2,10 @@
 
 use std::{future::pending, time::Duration};
 
-use holdfast::{Client, Status, testing::Stage};
+use holdfast::{
+    Client, Status,
+    testing::{Stage, TestCluster},
+};
 use tokio::{io::copy_bidirectional, net::TcpListener, task::JoinSet, time::timeout};
 
 use crate::{ORDER, orders};

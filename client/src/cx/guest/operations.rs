@@ -150,11 +150,9 @@ impl StepRequest {
             .with(self.key_name, Call::key_name)
             .with_if(self.movable, Call::movable)
             .with_if(self.at_most_once, Call::at_most_once);
-        open(
-            call.change(|step| {
-                set_typed_options(state, step, self.output, self.undo, self.reconcile)
-            }),
-        )
+        open(call.change(|step| {
+            set_typed_options(state, step, self.output, self.undo, self.reconcile);
+        }))
     }
 }
 

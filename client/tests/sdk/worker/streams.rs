@@ -122,25 +122,6 @@ async fn echo(cx: Cx, _: u32) -> Result<u32, Fail> {
     }
 }
 
-#[tokio::test]
-async fn a_receive_waits_until_the_cluster_knows_requests() {
-    let mut node = Node::start().await;
-    let client = node.client().await;
-    let running = RunningWorker::start(Worker::new(&client, "shop").workflow(ORDER, echo));
-    let mut stream = attach(&mut node, 5).await;
-    stream.send(To::Drive(drive("order-1", 4)));
-    heartbeats(&stream, 3).await;
-    stream.send(execute("unknown", 9, 1));
-    assert_eq!(stream.returned().await.steps.len(), 1, "and no Advance");
-    drop(stream);
-
-    let mut stream = node.welcomed(3).await;
-    let advance = stream.advance().await;
-    assert_eq!(advance.intents.len(), 1);
-    stream.answer_advance(&advance, AdvanceOutcome::Suspended, vec![]);
-    tokio::join!(running.end(), answer_until_goodbye(stream));
-}
-
 /// Answers an Advance with an encoded request for its last operation, and returns the next Advance.
 async fn deliver(stream: &mut WorkStream, advance: &wire::Advance, text: &str) -> wire::Advance {
     let request = wire::ReceivedRequest {

@@ -1,7 +1,5 @@
 //! Options that cannot have their effect: they stop a new operation, but no replay of a recorded one.
 
-use std::time::Duration;
-
 use super::*;
 use crate::{Found, Probe, Request, Retry, Workflow};
 
@@ -36,12 +34,12 @@ fn assert_refused_only_if_new<F>(function: F, advice: &str)
 where
     F: AsyncFn(Cx, Form) -> Result<u32, Fail> + Copy + 'static,
 {
-    let wrong = async move |cx| function(cx, Form::Wrong).await;
+    let wrong = async move |cx: Cx| function(cx, Form::Wrong).await;
     let refused = start(&mut driver_of(wrong));
     assert_contains(&panic_message(&refused), &[advice]);
     assert_eq!(refused.intents, []);
 
-    let right = async move |cx| function(cx, Form::Right).await;
+    let right = async move |cx: Cx| function(cx, Form::Right).await;
     let recorded = start(&mut driver_of(right));
     assert!(recorded.panicked.is_none() && !recorded.intents.is_empty());
     let replayed = replay(wrong, vec![row_of(&recorded)]);
