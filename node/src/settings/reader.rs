@@ -167,10 +167,6 @@ impl Reader {
             .map_or_default(|(value, _)| value.clone())
     }
 
-    fn list(&self, name: &'static str) -> Vec<String> {
-        split_list(&self.text(name)).map(str::to_owned).collect()
-    }
-
     fn seeds(&mut self) -> Vec<String> {
         self.parse("cluster.seeds", Vec::new(), |text| {
             let parse = |seed| {

@@ -70,7 +70,7 @@ impl SchedulesApi {
             |existing: &Arc<Schedule>| call.message.or_update && !existing.spec.is_same(&spec);
         let change = if let Some(existing) = existing.filter(is_replaced) {
             verify_access(&existing)?;
-            self.plan_update(&partition, &existing, spec, None).await?
+            Self::plan_update(&partition, &existing, spec, None)?
         } else {
             self.plan_creation(&partition, spec).await?
         };
@@ -89,9 +89,7 @@ impl SchedulesApi {
         spec.is_partitioned = existing.spec.is_partitioned;
         Caller::current().verify_workflow(spec.start.workflow.as_str())?;
         prepare_timing(&mut spec.timing, Some(&existing))?;
-        let change = self
-            .plan_update(&partition, &existing, spec, Some(changes))
-            .await?;
+        let change = Self::plan_update(&partition, &existing, spec, Some(changes))?;
         self.define(&partition, change, &given.request_id, call)
             .await
     }
@@ -119,8 +117,7 @@ impl SchedulesApi {
         })
     }
 
-    async fn plan_update(
-        &self,
+    fn plan_update(
         partition: &Partition,
         existing: &Schedule,
         spec: ScheduleSpec,
