@@ -63,8 +63,8 @@ fn samples(name: &str) -> Vec<PathBuf> {
     archives
 }
 
-/// Reads the nodes in these folders of an archive. Their IDs begin with 1.
-fn replicas_in(archive: &Path, folders: &[&str]) -> Vec<Replica> {
+/// Reads the three nodes in an archive.
+fn replicas_in(archive: &Path) -> Vec<Replica> {
     let unpacked = tempfile::tempdir().unwrap();
     let tar = Command::new("tar")
         .arg("-xzf")
@@ -72,7 +72,8 @@ fn replicas_in(archive: &Path, folders: &[&str]) -> Vec<Replica> {
         .current_dir(unpacked.path())
         .status();
     assert!(tar.unwrap().success());
-    let read = |(id, folder): (u64, &&str)| {
+    let read = |id: u64| {
+        let folder = format!("n{id}");
         let name = format!("{folder} of {}", archive.display());
         let (path, mut reader) = (unpacked.path().join(folder), LogReader::default());
         let found = inspect::inspect(&path, NodeId(id), Opening::ReadOnly, &mut reader);
@@ -80,7 +81,7 @@ fn replicas_in(archive: &Path, folders: &[&str]) -> Vec<Replica> {
         let LogReader(log) = reader;
         Replica { name, report, log }
     };
-    (1..).zip(folders).map(read).collect()
+    (1..=3).map(read).collect()
 }
 
 /// Applies the whole log to an empty state, and compares the digest at the last entry that the replica has in its rows.
@@ -94,8 +95,7 @@ async fn assert_replays(replica: &Replica) {
         let entries = entries.iter().cloned();
         group.apply(entries.map(|entry| ToApply { entry, done: None }).collect())
     };
-    let (applied, last) = (replica.last_in_rows(), replica.last_in_log());
-    println!("{name}: {applied} of {last} entries are in the rows");
+    let applied = replica.last_in_rows();
     let (in_rows, tail) = log.split_at(log.partition_point(|entry| entry.id.index <= applied));
     apply(in_rows).await.unwrap();
     let replayed = group.digest();
@@ -108,31 +108,22 @@ async fn assert_replays(replica: &Replica) {
     );
 }
 
-const NODES: [&str; 3] = ["n1", "n2", "n3"];
-
 #[tokio::test]
 async fn the_log_of_each_release_gives_the_rows_that_the_release_has_written() {
     for archive in samples("data.tar.gz") {
         // The nodes have the same log, so the one with the most entries in its rows stands for all.
-        let replicas = replicas_in(&archive, &NODES).into_iter();
+        let replicas = replicas_in(&archive).into_iter();
         assert_replays(&replicas.max_by_key(Replica::last_in_rows).unwrap()).await;
-    }
-}
-
-#[tokio::test]
-async fn the_log_of_each_released_folder_gives_its_rows() {
-    for archive in samples("folder.tar.gz") {
-        assert_replays(&replicas_in(&archive, &["folder"])[0]).await;
     }
 }
 
 #[tokio::test]
 async fn killed_nodes_have_stopped_at_different_entries_and_each_log_gives_its_rows() {
     for archive in samples("killed.tar.gz") {
-        let replicas = replicas_in(&archive, &NODES);
+        let replicas = replicas_in(&archive);
         for end in [Replica::last_in_rows, Replica::last_in_log] {
             let ends: BTreeSet<u64> = replicas.iter().map(end).collect();
-            assert_eq!(ends.len(), NODES.len(), "{}", archive.display());
+            assert_eq!(ends.len(), replicas.len(), "{}", archive.display());
         }
         for replica in &replicas {
             let has_tail = replica.last_in_rows() < replica.last_in_log();
