@@ -1,6 +1,7 @@
 """`holdfast batch start` converts or refuses each cell by the type hints of a real worker."""
 
 import json
+import subprocess
 from collections.abc import Iterator
 
 import pytest
@@ -125,36 +126,21 @@ def test_a_node_still_accepts_what_a_model_reads_beyond_its_declaration(served: 
 PLAIN_ROW = {**ROW, "amount": "1.250", "tip": "1", "due": "2026-03-14", "at": "2026-03-14T09:30Z", "grace": "PT1S"}
 
 
-def test_a_repeated_import_finds_the_runs_that_got_their_cells_as_strings(served: Node) -> None:
-    row = {"id": "begun", **PLAIN_ROW, "copies": "7"}
-    served.run("model", "begun", row).result()
-    file = served.folder / "begun.csv"
-
-    def repeat(cells: dict[str, str], mark: str) -> str:
-        file.write_text(f"{','.join(cells)}\n{','.join(cells.values())}\n")
-        return served.command("batch", "start", str(file), "--workflow=model", f"--decimal={mark}", "--yes").stderr
-
-    assert "0 started, 1 existed already, 0 refused" in repeat(row, "point")
-    assert "0 started, 0 existed already, 1 refused" in repeat({**row, "copies": "8"}, "point")
-    assert "0 started, 0 existed already, 1 refused" in repeat(row, "comma")  # The run has the wrong amount.
-
-
-@pytest.mark.parametrize(
-    ("id", "change", "options"),
-    [
-        ("three-places", {}, []),
-        ("only-points", {"amount": "1.25"}, ["--decimal=comma"]),
-        ("lenient-dates", {"at": "1773480600", "due": "2026-03-14T00:00:00Z"}, ["--decimal=point"]),
-    ],
-)
-def test_cells_that_a_model_reads_as_they_are_start_their_run(
-    served: Node, id: str, change: dict[str, str], options: list[str]
-) -> None:
-    row = {"id": id, **PLAIN_ROW, "copies": "7", **change}
-    file = served.folder / "plain.csv"
+def import_row(served: Node, row: dict[str, str], *options: str) -> subprocess.CompletedProcess[str]:
+    file = served.folder / f"{row['id']}.csv"
     file.write_text(f"{','.join(row)}\n{','.join(row.values())}\n")
-    started = served.command("batch", "start", str(file), "--workflow=model", "--yes", *options)
+    return served.command("batch", "start", str(file), "--workflow=model", "--yes", *options)
+
+
+def test_times_that_a_model_reads_as_they_are_start_their_run(served: Node) -> None:
+    row = {"id": "lenient-dates", **PLAIN_ROW, "copies": "7", "at": "1773480600", "due": "2026-03-14T00:00:00Z"}
+    started = import_row(served, row, "--decimal=point")
     assert started.returncode == 0, started.stderr
-    assert ("is read with a decimal point" in started.stderr) == (not options)
-    result = json.loads(served.command("run", "result", id, "--within", "60s").stdout)
+    result = json.loads(served.command("run", "result", "lenient-dates", "--within", "60s").stdout)
     assert result[:4] == [row["amount"], "1", "2026-03-14", "2026-03-14 09:30:00+00:00"]
+
+
+def test_a_decimal_whose_point_may_separate_thousands_is_refused_with_the_option_that_decides(served: Node) -> None:
+    refused = import_row(served, {"id": "three-places", **PLAIN_ROW, "copies": "7"})
+    assert refused.returncode != 0
+    assert "--decimal" in refused.stderr

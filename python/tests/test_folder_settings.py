@@ -141,7 +141,6 @@ def test_dev_gives_the_folder_of_a_production_node_back_to_its_programs(shop: Sh
     regular, _ = shop.serve_node(1, shop.data, "retention.completed=60d", *tls)
     until((shop.data / "production").exists)
     regular.kill()
-    # A client starts a node with this command.
-    assert f"run `holdfast dev --data '{shop.data}'` once" in shop.command("serve-folder", str(shop.data)).stderr
+    assert f"run `holdfast dev --data '{shop.data}'` once" in shop.command("run", "list").stderr
     shop.start_dev(shop.data, free_ports()).kill()
     assert shop.setting() == "60d"

@@ -54,7 +54,7 @@ def test_a_replay_needs_one_frame_for_256_events(monkeypatch: pytest.MonkeyPatch
 
 
 def test_a_guest_that_does_not_ask_for_guesses_gets_none(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(pipe, "FEATURES", [])
+    monkeypatch.setattr(pipe, "FEATURES", [feature for feature in pipe.FEATURES if feature != "look_ahead"])
     functions = change_guesses(monkeypatch, "unchanged")
     assert output_after_crash(counting(10)) == sum(range(10))
     assert frames_in_workers(functions)[1:] == [12]

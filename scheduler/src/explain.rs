@@ -619,7 +619,7 @@ pub fn next_try(run: Option<&Run>, operation: OperationNo) -> String {
 }
 
 /// A state as users know it. The API has names of its own. The command line, which does not depend on this crate, has
-/// the same words in `cli/src/words.rs`.
+/// the same words in `cli/lib/src/words.rs`.
 fn name_of_state(state: &str) -> &str {
     match state {
         "scheduled" => "queued",

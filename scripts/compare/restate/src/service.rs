@@ -1,4 +1,4 @@
-//! The workflows of `cli/src/commands/bench/`, written for Restate.
+//! The workflows of `cli/lib/src/commands/bench/`, written for Restate.
 
 use std::hash::{BuildHasher, RandomState};
 use std::net::Ipv4Addr;

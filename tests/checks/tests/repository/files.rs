@@ -57,7 +57,18 @@ fn unit_tests_of_simulations(source: &Source) -> Vec<String> {
 /// Unit tests compile each public async function of their program, with everything that it calls. For the command line,
 /// this would be most of the program.
 fn public_async_functions(source: &Source) -> Vec<String> {
-    if !source.path.starts_with("cli/src/") {
+    /// These files have the few small functions that the binary awaits.
+    const EXCEPTIONS: [&str; 5] = [
+        "commands/backup.rs",
+        "commands/cluster/status.rs",
+        "commands/mod.rs",
+        "local_cluster.rs",
+        "signals.rs",
+    ];
+    let in_library = source.path.strip_prefix("cli/lib/src/");
+    if !source.path.starts_with("cli/src/")
+        && in_library.is_none_or(|file| EXCEPTIONS.contains(&file))
+    {
         return Vec::new();
     }
     find_lines(
