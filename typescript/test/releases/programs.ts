@@ -4,7 +4,7 @@
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import { Program } from "../support/program.ts";
@@ -39,6 +39,15 @@ async function runTests(folder: string, patterns: string[], variables?: NodeJS.P
   }
 }
 
+/** Removes the listed functions from a file whose functions are tests for the type checker. */
+function removeListedChecks(file: string): void {
+  let source = readFileSync(file, "utf8");
+  for (const name of listedBreaks("typescript test")) {
+    source = source.replace(new RegExp(`^export (async )?function ${RegExp.escape(name)}\\(.*?^}$`, "ms"), "");
+  }
+  writeFileSync(file, source);
+}
+
 describe("the last release", { concurrency: 3 }, () => {
   const stage = join(STAGES, "today/typescript");
 
@@ -59,8 +68,13 @@ describe("the last release", { concurrency: 3 }, () => {
   }
 
   test("its examples type-check, and the type checker infers and refuses what it did", async () => {
+    removeListedChecks(join(stage, "test/types.check.ts"));
+    const compilerOptions = { noUnusedLocals: false }; // the imports of removed functions stay
     const include = ["examples/*.ts", "examples/guides", "test/types.check.ts"];
-    writeFileSync(join(stage, "programs.json"), JSON.stringify({ extends: "./tsconfig.json", include }));
+    writeFileSync(
+      join(stage, "programs.json"),
+      JSON.stringify({ extends: "./tsconfig.json", compilerOptions, include }),
+    );
     await checkTypes(stage, "programs.json");
   });
 
