@@ -226,11 +226,11 @@ test-providers: ## tests the adapters for agents with the libraries of OpenAI, A
 	$(program)
 	PROVIDERS=all scripts/test/typescript test/ai/providers.test.ts test/ai/chat.test.ts
 test-releases: ## tests the data of all releases, and the programs and interfaces of the last one
-	@scripts/setup /proc $(python_with_venv) faketime
+	@scripts/setup /proc $(python_with_venv) faketime ip:iproute2
 	$(ready)
 	scripts/test/releases
 test-last-release: ## builds the last release, and tests its workers and nodes together with this one
-	@scripts/setup /proc $(python_with_venv) faketime
+	@scripts/setup /proc $(python_with_venv) faketime ip:iproute2
 	$(ready)
 	scripts/test/releases --last
 test-wheels: ## tries `make demo-python`, and installs its wheels without Rust (WHEELS=FOLDER tries these instead, as root)

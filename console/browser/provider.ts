@@ -42,8 +42,12 @@ export class TestProvider {
     else this.listener?.(request, response);
   });
 
+  private readonly groups: Record<string, string[]>;
+
   /** `groups` has the groups of each user. */
-  constructor(private readonly groups: Record<string, string[]>) {}
+  constructor(groups: Record<string, string[]>) {
+    this.groups = groups;
+  }
 
   async start(redirectUri: string) {
     await once(this.server.listen(0, '127.0.0.1'), 'listening');
