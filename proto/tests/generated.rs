@@ -1,4 +1,6 @@
-//! Generates `proto/generated/` from the `.proto` files. The code is committed, so that builds need no generator.
+//! Generates `proto/generated/` from the `.proto` files.
+//!
+//! The code is committed, so that builds need no generator.
 
 use std::{env, fs, path::Path};
 

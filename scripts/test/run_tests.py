@@ -3,6 +3,7 @@
     run_tests.py [--long | TEXT… | --except TEXT…] -- ARGUMENTS OF CARGO BUILD…
 
 Texts select the tests that have one of them in their names. Without any, all tests run except the long ones.
+A text that begins with `!` takes its tests out of the selection.
 TEST_TIMES names a file that gets the seconds of each test.
 
 `cargo test` runs the tests of a program in one process, where they would share failpoints, metrics and open files.
@@ -185,9 +186,11 @@ def run(tests: list[Test]) -> list[Test]:
 def named_by(texts: list[str], tests: list[Test]) -> list[Test]:
     """Each text has to name a test, so that a renamed test does not leave a list unseen."""
     for text in texts:
-        if not any(text in str(test) for test in tests):
+        if not any(text.removeprefix("!") in str(test) for test in tests):
             sys.exit(f"no test has this text in its name: {text}")
-    return [test for test in tests if any(text in str(test) for text in texts)]
+    unwanted = [text[1:] for text in texts if text.startswith("!")]
+    wanted = [test for test in tests if any(text in str(test) for text in texts)]
+    return [test for test in wanted if not any(text in str(test) for text in unwanted)]
 
 
 def select(tests: list[Test], arguments: list[str]) -> list[Test]:

@@ -57,7 +57,8 @@ def targets_for_text(text: str, programs: list[Program]) -> list[str]:
 
 
 def targets_for(texts: list[str], programs: list[Program]) -> list[str]:
-    targets = [target for text in texts for target in targets_for_text(text, programs)]
+    wanted = [text for text in texts if not text.startswith("!")]
+    targets = [target for text in wanted for target in targets_for_text(text, programs)]
     return list(dict.fromkeys(targets or EVERYTHING))
 
 

@@ -1,4 +1,4 @@
-"""How many Rust tests run at a time, with made-up counters of CPU time."""
+"""Which Rust tests are selected, and how many run at a time, with made-up counters of CPU time."""
 
 from pathlib import Path
 from unittest.mock import Mock
@@ -6,8 +6,9 @@ from unittest.mock import Mock
 import pytest
 
 import cpu_load
+import run_tests
 from cpu_load import CpuLoad, CpuTime
-from run_tests import SLOTS, has_room
+from run_tests import SLOTS, Program, has_room, select
 
 
 @pytest.fixture
@@ -47,3 +48,11 @@ def test_a_test_that_needs_all_slots_also_runs_on_a_saturated_machine(load: CpuL
 def test_a_system_without_counters_uses_all_slots(load: CpuLoad) -> None:
     assert uses_last_slot(load)
     assert str(CpuTime.since_boot()) == "CPU load unknown"
+
+
+def test_a_test_that_is_taken_out_of_a_selection_is_among_the_others() -> None:
+    program = Program("scheduler/stories", "", Path())
+    quick, slow = (run_tests.Test(program, name) for name in ("quick", "slow"))
+    texts = ["scheduler/stories", "!scheduler/stories slow"]
+    assert select([quick, slow], texts) == [quick]
+    assert select([quick, slow], ["--except", *texts]) == [slow]

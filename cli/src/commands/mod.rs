@@ -1,4 +1,6 @@
-//! The commands that need the server, or the definition of the whole command line. All others are in `cli/lib`.
+//! The commands that need the server, or the definition of the whole command line.
+//!
+//! All others are in `cli/lib`.
 
 #[cfg(feature = "server")]
 pub mod backup;

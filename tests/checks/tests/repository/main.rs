@@ -19,7 +19,7 @@ mod snippets;
 use std::path::{Path, PathBuf};
 
 /// The folders of all crates.
-const CRATES: [&str; 12] = [
+const CRATES: [&str; 13] = [
     "scheduler",
     "proto",
     "codec",
@@ -30,6 +30,7 @@ const CRATES: [&str; 12] = [
     "cli",
     "jepsen",
     "tests/fuzz",
+    "tests/benches",
     "tests/budgets",
     "tests/checks",
 ];
@@ -82,7 +83,7 @@ fn read(path: &str) -> String {
     std::fs::read_to_string(root().join(path)).unwrap()
 }
 
-/// Returns all Rust files of the repository, sorted by their paths.
+/// Returns all Rust files of the repository that are not generated, sorted by their paths.
 fn sources() -> Vec<Source> {
     let mut sources = Vec::new();
     for folder in CRATES {
@@ -96,7 +97,8 @@ fn sources() -> Vec<Source> {
 fn collect_sources(folder: &Path, sources: &mut Vec<Source>) {
     for entry in std::fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
-        if path.is_dir() && path.file_name().is_some_and(|name| name != "target") {
+        let is_built = path.ends_with("target") || path.ends_with("proto/generated");
+        if path.is_dir() && !is_built {
             collect_sources(&path, sources);
         } else if path.extension().is_some_and(|ending| ending == "rs") {
             let name = path.strip_prefix(root()).unwrap().to_string_lossy();
