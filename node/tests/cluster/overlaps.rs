@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use tonic::Code;
 
 use crate::{
-    harness::{Cluster, get, hello, start},
+    harness::{Cluster, Worker, get, hello, start},
     http_client, long_leases,
 };
 
@@ -123,7 +123,7 @@ async fn starts_with_a_rule_work_through_a_follower() {
 
 async fn a_merged_start_waits_for_the_run_that_has_taken_it(
     api: &Follower,
-    worker: &mut crate::Worker,
+    worker: &mut Worker,
 ) {
     api.start(event(StartRule::Collect, "k", 1)).await;
     let mut without_input = event(StartRule::Collect, "k", 2);
