@@ -79,10 +79,10 @@ mod tests {
 
     #[test]
     fn times_have_the_forms_of_the_command_line_of_holdfast() {
-        for (typed, seconds) in [("60s", 60), ("60", 60), ("1m30s", 90), ("PT2M", 120)] {
+        for (typed, seconds) in [("60s", 60), ("1m30s", 90), ("PT2M", 120)] {
             assert_eq!(parse_time(typed), Ok(Duration::from_secs(seconds)));
         }
-        for invalid in ["s", "soon", ""] {
+        for invalid in ["60", "s", "soon", ""] {
             assert!(parse_time(invalid).is_err(), "{invalid}");
         }
     }

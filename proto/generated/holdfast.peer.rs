@@ -35,7 +35,7 @@ pub struct Pulse {
     /// Digests of the sender and of other nodes, as far as the sender knows them. Only heartbeats have this field.
     #[prost(message, repeated, tag = "4")]
     pub reports: ::prost::alloc::vec::Vec<NodeReport>,
-    /// The clock of the group. It is 0 if the sender does not lead, or has an older release.
+    /// The clock of the group. It is 0 if the sender does not lead.
     #[prost(uint64, tag = "5")]
     pub group_clock_ms: u64,
 }
@@ -65,20 +65,19 @@ pub struct NodePulse {
     /// The newest feature level that the node supports. 0 means the first.
     #[prost(uint32, tag = "3")]
     pub level: u32,
-    /// How often the node has started. 0 until its data folder is checked, and from a node that does not count its starts.
+    /// How often the node has started. 0 until its data folder is checked.
     #[prost(uint64, tag = "4")]
     pub starts: u64,
     /// An operator holds the feature level on this node. As long as one member reports this, the level of no group rises.
     #[prost(bool, tag = "5")]
     pub holds_level: bool,
-    /// The groups whose replica has stopped on this node, so that it does not take part in them. Nodes of older releases do
-    /// not report this.
+    /// The groups whose replica has stopped on this node, so that it does not take part in them.
     #[prost(message, repeated, tag = "7")]
     pub stopped_groups: ::prost::alloc::vec::Vec<StoppedGroup>,
-    /// How full the disk of the node is. Nodes of older releases do not report this.
+    /// How full the disk of the node is.
     #[prost(enumeration = "DiskSpace", tag = "8")]
     pub disk_space: i32,
-    /// What the node has measured about itself and about the others, from release 0.5.0 on.
+    /// What the node has measured about itself and about the others.
     #[prost(message, repeated, tag = "9")]
     pub delays: ::prost::alloc::vec::Vec<Delay>,
 }
@@ -157,7 +156,7 @@ pub struct AppendRequest {
 pub struct AppendReply {
     #[prost(message, optional, tag = "4")]
     pub pulse: ::core::option::Option<Pulse>,
-    /// only with a conflict, and only from release 0.4.0 on
+    /// only with a conflict
     #[prost(message, optional, tag = "5")]
     pub conflict_hint: ::core::option::Option<ConflictHint>,
     #[prost(oneof = "append_reply::Result", tags = "1, 2, 3")]
@@ -199,7 +198,7 @@ pub struct VoteRequest {
     pub leadership_transfer: bool,
     #[prost(message, optional, tag = "4")]
     pub pulse: ::core::option::Option<Pulse>,
-    /// the vote under which it was asked, from release 0.4.0 on
+    /// the vote under which it was asked
     #[prost(message, optional, tag = "5")]
     pub transfer_from: ::core::option::Option<Vote>,
 }
@@ -344,11 +343,12 @@ pub struct SnapshotHeader {
     pub vote: ::core::option::Option<Vote>,
     #[prost(message, optional, tag = "2")]
     pub meta: ::core::option::Option<SnapshotMeta>,
+    /// always 2
     #[prost(uint32, tag = "3")]
     pub format: u32,
     #[prost(uint32, tag = "4")]
     pub level: u32,
-    /// In format 2: the running digest of the group after the last entry. With that entry, it identifies the snapshot.
+    /// The running digest of the group after the last entry. With that entry, it identifies the snapshot.
     #[prost(bytes = "bytes", tag = "5")]
     pub running_digest: ::prost::bytes::Bytes,
 }

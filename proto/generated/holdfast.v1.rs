@@ -42,7 +42,7 @@ pub struct RetryPolicy {
     /// Disables retries: the first failure is final.
     #[prost(bool, tag = "7")]
     pub never: bool,
-    /// The delays are exactly the computed ones. This needs protocol version 4.
+    /// The delays are exactly the computed ones.
     #[prost(bool, tag = "8")]
     pub without_jitter: bool,
 }
@@ -204,7 +204,6 @@ pub mod intent {
         Fail(super::Failure),
         #[prost(message, tag = "11")]
         SetAttribute(super::Attribute),
-        /// Workers need protocol 3 for this field and those below.
         #[prost(message, tag = "50")]
         Child(super::ChildIntent),
         #[prost(message, tag = "60")]
@@ -217,14 +216,13 @@ pub mod intent {
         /// Drops the journal before this row. The workflow function begins again with this state.
         #[prost(bytes, tag = "71")]
         Fold(::prost::bytes::Bytes),
-        /// Workers need protocol 6 for this field and those below.
         #[prost(message, tag = "80")]
         Receive(super::ReceiveIntent),
         #[prost(message, tag = "81")]
         Reply(super::ReplyIntent),
         #[prost(message, tag = "82")]
         Emit(super::EmitIntent),
-        /// An entity begins a request that does not end in the same Advance. Workers need protocol 7 for this field and the next.
+        /// An entity begins a request that does not end in the same Advance.
         #[prost(message, tag = "100")]
         Handle(super::HandledRequest),
         /// An entity ends requests. It is the last intent of its Advance.
@@ -247,7 +245,7 @@ pub struct ChildIntent {
     /// The span of the parent, as in StartRequest.
     #[prost(string, tag = "5")]
     pub traceparent: ::prost::alloc::string::String,
-    /// The time limit of the child. 0 means none. This needs protocol version 4.
+    /// The time limit of the child. 0 means none.
     #[prost(uint64, tag = "6")]
     pub timeout_ms: u64,
 }
@@ -286,14 +284,14 @@ pub struct StepIntent {
     /// The JSON Schema of the output, if another worker executes the step. If it is empty, its output is not checked.
     #[prost(string, tag = "12")]
     pub output_shape: ::prost::alloc::string::String,
-    /// The name from which the idempotency key follows, with at most 1,024 bytes. This field and the next need protocol 7.
+    /// The name from which the idempotency key follows, with at most 1,024 bytes.
     #[prost(string, tag = "100")]
     pub key_name: ::prost::alloc::string::String,
     /// Makes the step a request to another run, which a node delivers. `timeout_ms` bounds its time in the queue, and `undo`
     /// names another request to the same run.
     #[prost(message, optional, tag = "101")]
     pub request: ::core::option::Option<RequestTarget>,
-    /// Whether the step goes to any worker of the queue if the worker of its run has no room. This needs protocol version 7.
+    /// Whether the step goes to any worker of the queue if the worker of its run has no room.
     #[prost(bool, tag = "110")]
     pub movable: bool,
 }
@@ -313,7 +311,7 @@ pub struct MapIntent {
     /// Whether the map continues after an item has failed. Otherwise the first failure stops it.
     #[prost(bool, tag = "4")]
     pub settle: bool,
-    /// The map ends once this many items are done. This field and the next one need protocol version 4.
+    /// The map ends once this many items are done.
     #[prost(uint32, optional, tag = "5")]
     pub enough: ::core::option::Option<u32>,
     /// The map stops once more than this many items have failed. It replaces `settle`.
@@ -349,7 +347,7 @@ pub struct WaitIntent {
     /// The JSON Schema of an answer. If it is empty, answers are not checked.
     #[prost(string, tag = "6")]
     pub shape: ::prost::alloc::string::String,
-    /// Whether a failure is a valid answer. This field and the next one need protocol version 4.
+    /// Whether a failure is a valid answer.
     #[prost(bool, tag = "7")]
     pub fallible: bool,
     /// A fallible wait fails if it gets no heartbeat for this long. 0 means that no heartbeats are required.
@@ -399,7 +397,7 @@ pub struct RequestTarget {
     /// Set if the sender does not wait for the outcome. The step then completes at once.
     #[prost(uint64, optional, tag = "4")]
     pub send_after_ms: ::core::option::Option<u64>,
-    /// Whether the run is only started, with the input of the step, and gets no request. This needs protocol version 8.
+    /// Whether the run is only started, with the input of the step, and gets no request.
     #[prost(bool, tag = "5")]
     pub only_starts: bool,
 }
@@ -792,8 +790,7 @@ pub struct StartReply {
     /// The run, if it has ended within `wait_ms`.
     #[prost(message, optional, tag = "6")]
     pub run: ::core::option::Option<RunDescription>,
-    /// The status after the start. It is unspecified if a later generation has begun since an earlier call with this key, or
-    /// if a node of an older release has answered.
+    /// The status after the start. It is unspecified if a later generation has begun since an earlier call with this key.
     #[prost(enumeration = "RunStatus", tag = "7")]
     pub status: i32,
     /// The attributes of this request that cannot be stored.
@@ -1167,8 +1164,7 @@ pub struct ListRequest {
     #[prost(message, optional, tag = "60")]
     pub filter: ::core::option::Option<RunFilter>,
 }
-/// Further conditions that the runs of a list have to match. An older node ignores those that it does not know, so compare
-/// the filter with that of each reply.
+/// Further conditions that the runs of a list have to match.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RunFilter {
     /// Any of these statuses, or that of the request.
@@ -1433,8 +1429,7 @@ pub struct GetViewReply {
     pub found: bool,
     #[prost(bytes = "bytes", tag = "3")]
     pub value: ::prost::bytes::Bytes,
-    /// Stands for the value, or for the lack of one. It is empty if the caller may not see payloads, or if a node of an older
-    /// release has answered.
+    /// Stands for the value, or for the lack of one. It is empty if the caller may not see payloads.
     #[prost(string, tag = "4")]
     pub tag: ::prost::alloc::string::String,
     /// Whether the run has ended, so that the view keeps this value.
@@ -2091,7 +2086,7 @@ pub mod runs_client {
             req.extensions_mut().insert(GrpcMethod::new("holdfast.v1.Runs", "Start"));
             self.inner.unary(req, path, codec).await
         }
-        /// As `Start`, for a request with `overlap`. Nodes before release 0.4.0 refuse this call, and would ignore the field.
+        /// As `Start`, for a request with `overlap`.
         pub async fn start_with_overlap(
             &mut self,
             request: impl tonic::IntoRequest<super::StartRequest>,
@@ -2595,7 +2590,7 @@ pub mod runs_server {
             &self,
             request: tonic::Request<super::StartRequest>,
         ) -> std::result::Result<tonic::Response<super::StartReply>, tonic::Status>;
-        /// As `Start`, for a request with `overlap`. Nodes before release 0.4.0 refuse this call, and would ignore the field.
+        /// As `Start`, for a request with `overlap`.
         async fn start_with_overlap(
             &self,
             request: tonic::Request<super::StartRequest>,
@@ -3942,7 +3937,6 @@ pub mod from_worker {
         NeedJournal(super::NeedJournal),
         #[prost(message, tag = "9")]
         Goodbye(super::Goodbye),
-        /// This needs protocol version 3.
         #[prost(message, tag = "10")]
         Save(super::Save),
         /// Only if the node accepts parts.
@@ -3952,13 +3946,11 @@ pub mod from_worker {
         PartReceived(super::PartReceived),
         #[prost(message, tag = "31")]
         Replayed(super::Replayed),
-        /// This needs protocol version 6.
         #[prost(message, tag = "40")]
         Emit(super::Emit),
         /// Only after a Hello with a share.
         #[prost(message, tag = "50")]
         Share(super::Share),
-        /// This needs protocol version 9.
         #[prost(message, tag = "60")]
         Abandon(super::Abandon),
     }
@@ -4008,10 +4000,8 @@ pub mod to_worker {
         Part(super::Part),
         #[prost(message, tag = "16")]
         PartReceived(super::PartReceived),
-        /// Only workers with protocol version 3 get this.
         #[prost(message, tag = "35")]
         Replay(super::Replay),
-        /// Only workers with protocol version 5 get this.
         #[prost(message, tag = "36")]
         ConfirmStop(super::ConfirmStop),
         /// The answer to Emit. It has the number of the batch.
@@ -4040,7 +4030,7 @@ pub struct Hello {
     /// The session to continue. 0 begins a new one.
     #[prost(uint64, tag = "5")]
     pub session: u64,
-    /// The name and version of the SDK, such as rust/0.1.0.
+    /// The name and version of the SDK, such as rust/0.7.0.
     #[prost(string, tag = "6")]
     pub sdk: ::prost::alloc::string::String,
     /// The protocol versions that the worker supports. The node chooses one of them and sends it in Welcome.
@@ -4070,14 +4060,13 @@ pub struct Hello {
     /// Whether the node may send large messages in parts.
     #[prost(bool, tag = "16")]
     pub accepts_parts: bool,
-    /// The number of attempts that the worker executes at the same time, also for its own runs. 0 means no limit. This needs
-    /// protocol version 7.
+    /// The number of attempts that the worker executes at the same time, also for its own runs. 0 means no limit.
     #[prost(uint32, tag = "110")]
     pub capacity: u32,
     /// Without it, this partition has the whole capacity.
     #[prost(message, optional, tag = "111")]
     pub share: ::core::option::Option<Share>,
-    /// Asks a node that does not lead to forward the stream to the leader. Nodes before release 0.4.0 ignore it.
+    /// Asks a node that does not lead to forward the stream to the leader.
     #[prost(message, optional, tag = "112")]
     pub forwarding: ::core::option::Option<Forwarding>,
     /// A node that forwards the stream sets this in place of `forwarding`.
@@ -4131,7 +4120,7 @@ pub struct WorkflowRegistration {
     /// The JSON Schema of the input. If it is empty, inputs are not checked.
     #[prost(string, tag = "3")]
     pub input_shape: ::prost::alloc::string::String,
-    /// Set if its runs are entities. This needs protocol version 7.
+    /// Set if its runs are entities.
     #[prost(message, optional, tag = "100")]
     pub entity: ::core::option::Option<EntityRegistration>,
 }
@@ -4214,7 +4203,7 @@ pub struct Credit {
     /// The worker shuts down, and gets no more runs and steps, whatever the other numbers are.
     #[prost(bool, tag = "81")]
     pub leaving: bool,
-    /// From protocol 7 on: exactly this many of `drives` are still unused, whatever the node has counted. A worker sets it
+    /// Exactly this many of `drives` are still unused, whatever the node has counted. A worker sets it
     /// when no run has arrived for a while. This takes back credit, and replaces credit whose runs were never sent.
     #[prost(uint64, optional, tag = "85")]
     pub unused_drives: ::core::option::Option<u64>,
@@ -4324,7 +4313,7 @@ pub struct Drive {
     /// Set for an entity if `first_seq` is 0. The rows are only those of its request in progress.
     #[prost(message, optional, tag = "100")]
     pub entity: ::core::option::Option<EntityDrive>,
-    /// Set in a Replay that only asks whether the code reads one value. This needs protocol version 8.
+    /// Set in a Replay that only asks whether the code reads one value.
     #[prost(message, optional, tag = "170")]
     pub checked_value: ::core::option::Option<CheckedValue>,
 }
@@ -4449,7 +4438,6 @@ pub struct Retryable {
     #[prost(uint64, tag = "2")]
     pub after_ms: u64,
     /// Nothing has failed: the step polls a condition that is not met yet. The attempt does not count for the retry policy.
-    /// Until all nodes have release 0.2.0, it counts as a failure with this message.
     #[prost(bool, tag = "3")]
     pub not_yet: bool,
 }
@@ -4489,23 +4477,23 @@ pub struct Advance {
     /// The workflow's code has panicked.
     #[prost(message, optional, tag = "9")]
     pub panicked: ::core::option::Option<Failure>,
-    /// The protocol version that a worker needs to replay this Advance. 0 means the first.
+    /// The protocol version that a worker needs to replay this Advance. With 0, every worker that the node serves can replay it.
     #[prost(uint32, tag = "10")]
     pub protocol: u32,
-    /// Signals, answers and requests that the workflow cannot read. Their waits are opened again. This needs protocol version 2.
+    /// Signals, answers and requests that the workflow cannot read. Their waits are opened again.
     #[prost(message, repeated, tag = "11")]
     pub unreadable: ::prost::alloc::vec::Vec<Unreadable>,
     /// Whether more intents follow in the next Advance. The worker keeps the run until it has sent them.
     #[prost(bool, tag = "12")]
     pub more: bool,
     /// Attributes and views that the worker has left out, because nodes would refuse them. The intents have a recorded
-    /// value in their place. This needs protocol version 3.
+    /// value in their place.
     #[prost(message, repeated, tag = "90")]
     pub warnings: ::prost::alloc::vec::Vec<Warning>,
-    /// The receives that the function has found in the journal and still awaits. This needs protocol version 7.
+    /// The receives that the function has found in the journal and still awaits.
     #[prost(message, repeated, tag = "120")]
     pub receives: ::prost::alloc::vec::Vec<ReplayedReceive>,
-    /// Whether the run takes the current version of its workflow with the fold in this message. This needs protocol version 7.
+    /// Whether the run takes the current version of its workflow with the fold in this message.
     #[prost(bool, tag = "121")]
     pub upgrades: bool,
     /// With `panicked`: the function has had an effect outside of a step, so its run is quarantined without another try.
@@ -4625,16 +4613,15 @@ pub struct Execute {
     #[prost(bytes = "bytes", tag = "17")]
     pub saved_by_step: ::prost::bytes::Bytes,
     /// Lets a worker notice that the caller does not know an option of its code. An undo has only the limits of its step.
-    /// Nodes before release 0.4.0 do not send it.
     #[prost(message, optional, tag = "18")]
     pub options: ::core::option::Option<OptionsOfCall>,
     /// The step is at most once, and has no retry policy of its own. Report `unsure` after a timeout or a broken connection.
     #[prost(bool, tag = "19")]
     pub pause_if_unanswered: bool,
-    /// For an undo, the name of its step. Nodes before release 0.6.0 do not send it.
+    /// For an undo, the name of its step.
     #[prost(string, tag = "25")]
     pub step_asked: ::prost::alloc::string::String,
-    /// The limits that the attempt has passed, and so can throttle. Nodes before release 0.6.0 do not send them.
+    /// The limits that the attempt has passed, and so can throttle.
     #[prost(string, repeated, tag = "26")]
     pub limits: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Whether the step belongs to a handler of an entity. `traceparent` is then that of its request.
@@ -4765,13 +4752,12 @@ pub struct Return {
     /// The session ends.
     #[prost(bool, tag = "4")]
     pub rest: bool,
-    /// The fences of attempts that have stopped, as the answer to ConfirmStop. This needs protocol version 5.
+    /// The fences of attempts that have stopped, as the answer to ConfirmStop.
     #[prost(uint64, repeated, tag = "5")]
     pub stopped: ::prost::alloc::vec::Vec<u64>,
 }
 /// Ends the lease of an attempt that goes on after its timeout, so that the next one may begin beside it. The worker repeats
-/// this while the attempt runs. Without it, the attempt keeps its lease as long as the session lasts. Before protocol
-/// version 9, the node ends the lease by itself, 5 seconds after the timeout.
+/// this while the attempt runs. Without it, the attempt keeps its lease as long as the session lasts.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Abandon {
     #[prost(uint64, tag = "1")]
@@ -8113,7 +8099,7 @@ pub struct ReadStreamReply {
     /// Whether `after` was empty, and the first batches of the stream are deleted.
     #[prost(bool, tag = "6")]
     pub truncated: bool,
-    /// Whether this node has the method `Follow`, as nodes do from release 0.4.0 on.
+    /// Whether this node has the method `Follow`. It is always true.
     #[prost(bool, tag = "7")]
     pub can_follow: bool,
 }
@@ -8860,7 +8846,7 @@ pub struct WorkflowHistory {
     pub until_unix_ms: u64,
     #[prost(uint64, tag = "4")]
     pub interval_ms: u64,
-    /// Whether the cluster records durations. It begins to do so when all nodes have release 0.6.0 or a later one.
+    /// Whether the cluster records durations. It is always true.
     #[prost(bool, tag = "5")]
     pub recording: bool,
     /// The runs that have completed, failed or timed out.
@@ -9199,17 +9185,17 @@ pub struct WorkerInfo {
     /// The attempts that it executes at once, in all partitions together. It is absent if the worker has set none.
     #[prost(uint32, optional, tag = "16")]
     pub capacity: ::core::option::Option<u32>,
-    /// Its attempts in progress in this partition. Leaders before release 0.4.0 do not report them.
+    /// Its attempts in progress in this partition.
     #[prost(uint32, optional, tag = "17")]
     pub attempts: ::core::option::Option<u32>,
-    /// The runs that it drives in this partition. Leaders before release 0.4.0 do not report them.
+    /// The runs that it drives in this partition.
     #[prost(uint32, optional, tag = "18")]
     pub runs: ::core::option::Option<u32>,
-    /// The node that forwards its work stream to the leader. Leaders before release 0.4.0 do not report it.
+    /// The node that forwards its work stream to the leader.
     #[prost(uint64, optional, tag = "19")]
     pub forwarded_by: ::core::option::Option<u64>,
     /// Its attempts in this partition that have failed with a retryable error, a panic or a timeout, since it or the node of
-    /// the leader has started. Leaders before release 0.5.0 do not report them.
+    /// the leader has started.
     #[prost(uint64, optional, tag = "20")]
     pub failed_attempts: ::core::option::Option<u64>,
     /// Whether its attempts keep failing, while those of another worker for the same work do not. It gets less work.
@@ -9291,8 +9277,7 @@ pub struct QueueInfo {
     pub capacity: u64,
     #[prost(uint32, tag = "10")]
     pub workers_without_capacity: u32,
-    /// The places that this partition uses, and its attempts at workers without a capacity. Leaders before release 0.4.0
-    /// report neither this nor the four fields before it.
+    /// The places that this partition uses, and its attempts at workers without a capacity.
     #[prost(uint64, optional, tag = "11")]
     pub places_in_use: ::core::option::Option<u64>,
     /// The tenants with the most waiting work, at most five, and the largest first.
@@ -9321,7 +9306,6 @@ pub struct TopologyReply {
     pub nodes: ::prost::alloc::vec::Vec<NodeInfo>,
     #[prost(message, repeated, tag = "5")]
     pub leaders: ::prost::alloc::vec::Vec<PartitionLeader>,
-    /// Nodes before release 0.4.0 do not name themselves.
     #[prost(uint64, optional, tag = "6")]
     pub answering_node: ::core::option::Option<u64>,
 }
@@ -9486,14 +9470,13 @@ pub struct ClusterStatusReply {
     /// synced nothing since it started.
     #[prost(uint32, tag = "10")]
     pub fsync_p99_ms: u32,
-    /// Whether a majority of the voters of each partition is up. Nodes of older releases do not send this field.
+    /// Whether a majority of the voters of each partition is up.
     #[prost(bool, optional, tag = "11")]
     pub has_quorum: ::core::option::Option<bool>,
     /// The number of nodes that can still fail before a partition stops, no matter which ones they are.
     #[prost(uint32, tag = "12")]
     pub may_fail: u32,
-    /// The newest feature level that the answering node supports. Nodes of older releases do not send this field, and
-    /// support only the first level.
+    /// The newest feature level that the answering node supports.
     #[prost(uint32, tag = "13")]
     pub newest_level: u32,
     /// The nodes on which the setting upgrade.hold keeps the feature level as it is, as far as they are up.
@@ -9505,13 +9488,13 @@ pub struct ClusterStatusReply {
     /// The mark that the free disk space of the answering node is below.
     #[prost(enumeration = "DiskMark", tag = "16")]
     pub disk_mark: i32,
-    /// When the last backup was made. 0 means that there is none. Nodes of older releases do not send this field.
+    /// When the last backup was made. 0 means that there is none.
     #[prost(uint64, optional, tag = "17")]
     pub last_backup_unix_ms: ::core::option::Option<u64>,
-    /// The time that the clock of the answering node's machine shows. Nodes of older releases do not send this field.
+    /// The time that the clock of the answering node's machine shows.
     #[prost(uint64, tag = "18")]
     pub wall_clock_unix_ms: u64,
-    /// The rate of the answering node's monotonic clock, as in NodeInfo. Nodes of older releases do not send this field.
+    /// The rate of the answering node's monotonic clock, as in NodeInfo.
     #[prost(uint64, optional, tag = "19")]
     pub wrong_clock_rate_permille: ::core::option::Option<u64>,
     /// The site that leaders prefer. It is empty if none is set.
@@ -9577,7 +9560,7 @@ pub struct GroupStatus {
     /// How long that node has not responded. After 30 s, the call gives up.
     #[prost(uint64, tag = "22")]
     pub joining_silent_ms: u64,
-    /// The number of workers that have a session. Nodes of older releases do not send this field.
+    /// The number of workers that have a session.
     #[prost(uint32, optional, tag = "23")]
     pub workers: ::core::option::Option<u32>,
     /// How often the leader has changed in the last ten minutes, as far as the reporting node has seen it.
@@ -9634,7 +9617,7 @@ pub struct ReplicaStatus {
     #[prost(message, optional, tag = "7")]
     pub copy: ::core::option::Option<StateCopy>,
     /// Why the replica has stopped although its node works, for example because its data is damaged, and what to do. It is
-    /// empty if the replica has not stopped. Nodes of older releases do not report this.
+    /// empty if the replica has not stopped.
     #[prost(string, tag = "9")]
     pub failure: ::prost::alloc::string::String,
 }
@@ -15587,7 +15570,7 @@ pub struct ScheduleReply {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListSchedulesRequest {
-    /// At most 1,000. With 0, one reply has all schedules. Nodes before release 0.6.0 ignore all of these fields.
+    /// At most 1,000. With 0, one reply has all schedules.
     #[prost(uint32, tag = "1")]
     pub page_size: u32,
     #[prost(string, tag = "2")]

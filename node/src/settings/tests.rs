@@ -239,7 +239,7 @@ fn every_setting_for_tests_causes_a_warning() {
 #[test]
 fn a_duration_that_can_be_read_in_several_ways_is_refused() {
     for name in ["lease.term", "retention.failed"] {
-        for (value, cause) in [("3M", "could mean minutes"), ("30", "has no unit")] {
+        for (value, cause) in [("3M", "could mean minutes"), ("30", "unit")] {
             let refused = errors(&flags().set(name, value));
             assert!(
                 refused[0].starts_with(name) && refused[0].contains(cause),

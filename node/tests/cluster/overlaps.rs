@@ -121,10 +121,7 @@ async fn starts_with_a_rule_work_through_a_follower() {
     wrong_starts_are_refused_with_their_field(&api).await;
 }
 
-async fn a_merged_start_waits_for_the_run_that_has_taken_it(
-    api: &Follower,
-    worker: &mut Worker,
-) {
+async fn a_merged_start_waits_for_the_run_that_has_taken_it(api: &Follower, worker: &mut Worker) {
     api.start(event(StartRule::Collect, "k", 1)).await;
     let mut without_input = event(StartRule::Collect, "k", 2);
     without_input.input.clear();

@@ -8,8 +8,10 @@ use holdfast_proto::v1::{
 use tonic::{Code, Response, Status, transport::Channel};
 
 use crate::{
-    codes,
-    harness::{Cluster, PATIENCE, Worker, advance, attempt_outcome, charge, complete, paid, start},
+    change, codes,
+    harness::{
+        Cluster, PATIENCE, Worker, advance, attempt_outcome, charge, complete, hello, paid, start,
+    },
     short_leases, status_of,
 };
 
@@ -500,4 +502,56 @@ async fn a_worker_without_a_stream_learns_from_each_call_that_it_has_to_shut_dow
     let answered = heartbeat(&cluster, node, heartbeat_of(&session, &[])).await;
     assert_eq!(answered.unwrap().drain, drain);
     assert_eq!(lease(&cluster, node, waits).await.unwrap().drain, drain);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_place_of_a_terminated_run_is_free_after_a_lease_term_if_its_worker_never_reports() {
+    let cluster = Cluster::one_node_with(short_leases).await;
+    let erp = v1::NamedLimit {
+        name: "erp".into(),
+        spec: Some(v1::LimitSpec {
+            concurrency: 1,
+            ..v1::LimitSpec::default()
+        }),
+    };
+    let hello = v1::Hello {
+        limits: vec![erp],
+        ..hello(1)
+    };
+    let mut driver = cluster.worker_with(hello).await;
+    let mut limited = charge(0);
+    if let Some(Kind::Step(step)) = &mut limited.kind {
+        step.queue = "bank".into();
+        step.limits = vec!["erp".into()];
+    }
+    for run in ["order-1", "order-2"] {
+        driver.beat().await;
+        cluster.start(run).await;
+        let drive = driver.drive().await;
+        let first = advance(&drive, 1, vec![], vec![limited.clone()]);
+        driver.advance(first).await;
+    }
+    let session = register(&cluster, 0).await;
+    let first = assignment(&cluster, 0, &session).await;
+    let terminated_at = Instant::now();
+    cluster.runs(0).terminate(change("order-1")).await.unwrap();
+    let ignoring_the_stop = async {
+        while terminated_at.elapsed() < PATIENCE {
+            driver.beat().await;
+            let beat = heartbeat(&cluster, 0, heartbeat_of(&session, &[&first]));
+            beat.await.unwrap();
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    let request = v1::LeaseRequest {
+        session: session.clone(),
+        leases: vec![first.lease.clone()],
+        ..v1::LeaseRequest::default()
+    };
+    let leased = tokio::select! {
+        leased = lease(&cluster, 0, request) => leased.unwrap(),
+        () = ignoring_the_stop => panic!("the place is still taken"),
+    };
+    assert_eq!(leased.assignments[0].run_id, "order-2");
+    assert!(terminated_at.elapsed() >= Duration::from_secs(2));
 }

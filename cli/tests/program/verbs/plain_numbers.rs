@@ -72,7 +72,7 @@ async fn a_plain_number_in_a_setting_is_refused_unless_it_is_a_size() {
     };
     check("lease.term=10").exits_with(2, &["lease.term", "has no unit", "10s"]);
     check("lease.term=2M").exits_with(2, &["minutes or months"]);
-    check("retention.completed=7").exits_with(2, &["has no unit"]);
+    check("retention.completed=7").exits_with(2, &["a number with a unit"]);
 
     let test = TestCluster::one_node().await;
     for setting in ["lease.term=10", "retention.completed=7", "backup.keep=7"] {

@@ -123,11 +123,16 @@ fn an_event_is_noted_once_however_often_the_function_wakes_itself() {
 #[test]
 fn an_input_that_is_too_large_is_named_with_its_size_the_limit_and_the_remedy() {
     let large = async |cx: Cx| {
-        let input = "x".repeat(300_000);
+        let input = "x".repeat(32 << 20);
         Ok(cx.step(Step::<String, ()>::new("archive"), input).await?)
     };
     let text = panic_message(&start(&mut driver_of(large)));
-    let parts = ["step archive", "300002 bytes", "262144", "make it smaller"];
+    let parts = [
+        "step archive",
+        "33554434 bytes",
+        "33554432",
+        "make it smaller",
+    ];
     assert_contains(&text, &parts);
 }
 
