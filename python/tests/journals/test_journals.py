@@ -1,6 +1,6 @@
 """A journal fits its code on every version of Python, and a journal of release 0.2.0 fits it on its own.
 
-`UPDATE=1` records the journals of the present version of Python again, which needs the commit of that release.
+`UPDATE=1` records today's journals with the present version of Python again. Those of the release never change.
 """
 
 import json
@@ -29,20 +29,15 @@ NAMES = [workflow.name for workflow in constructs.CONSTRUCTS]
 
 
 @pytest.mark.skipif(not os.environ.get("UPDATE"), reason="it writes the files that the other tests read")
-@pytest.mark.parametrize("release", ["0.2.0", "today"])
-def test_the_journals_are_recorded(release: str, node: Node) -> None:
-    from released import built
-
-    package = PACKAGE if release == "today" else Path(built(release, "sources"), "python")
-    node.serve(FOLDER / "constructs.py", PYTHONPATH=str(package))
-    inputs = dict.fromkeys(NAMES, "null") | ({} if release == "today" else {"values": "19.90"})
+def test_the_journals_are_recorded(node: Node) -> None:
+    node.serve(FOLDER / "constructs.py", PYTHONPATH=str(PACKAGE))
     exports = {}
-    for name, input in inputs.items():
-        node.command("run", "start", name, "--id", name, input).check_returncode()
+    for name in NAMES:
+        node.command("run", "start", name, "--id", name, "null").check_returncode()
         node.client.run(name).result(PATIENCE_S)
         exports[name] = node.command("run", "export", name).stdout
     compact = {name: " ".join(line.strip() for line in text.splitlines()) for name, text in exports.items()}
-    (FOLDER / f"{release}-python-{PYTHON}.jsonl").write_text("".join(f"{text}\n" for text in compact.values()))
+    (FOLDER / f"today-python-{PYTHON}.jsonl").write_text("".join(f"{text}\n" for text in compact.values()))
 
 
 def assert_fits(file: str, position: int) -> None:
