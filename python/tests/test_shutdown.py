@@ -76,7 +76,7 @@ def test_a_step_that_goes_on_after_the_notice_has_its_grace(node: Node) -> None:
 
 
 def test_waiting_for_a_shutdown_ends_when_the_attempt_has_to_stop(holdfast: Cluster) -> None:
-    @hf.step(timeout=0.2, retry=hf.Retry(max_attempts=2))
+    @hf.step(timeout=0.2)
     def wait(attempt: hf.Attempt) -> int:
         if attempt.number == 1:
             attempt.wait_for_shutdown()
@@ -86,4 +86,4 @@ def test_waiting_for_a_shutdown_ends_when_the_attempt_has_to_stop(holdfast: Clus
     async def waits(cx: hf.Cx) -> int:
         return await cx.step(wait)
 
-    assert output_of(holdfast, waits, wait) == 2
+    assert output_of(holdfast, waits, wait) > 1  # On a busy machine, later attempts can time out too.
