@@ -2,7 +2,6 @@
 
 #[cfg(not(holdfast_sim))]
 pub mod logs;
-#[cfg(not(holdfast_sim))]
 pub(crate) mod problem_log;
 #[cfg(not(holdfast_sim))]
 pub mod recent_log;
